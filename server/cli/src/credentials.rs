@@ -7,11 +7,13 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use client::Connector;
+use client::{Connector, TokenSource};
 use config::security::{ClientSecurity, Login, RegistryAccess};
 use config::{ConfigError, ServerProperties, decode_text};
 use hyper::Uri;
 use tls::Tls;
+
+use crate::oauth::Tokens;
 
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -21,6 +23,8 @@ pub struct Credentials {
     security: ClientSecurity,
     /// Set if `security.protocol` has TLS.
     tls: Option<Arc<Tls>>,
+    /// Set for a login with OAUTHBEARER.
+    tokens: Option<Arc<dyn TokenSource>>,
     ignores_token: bool,
     /// Only a worker uses it, so other commands take a file in which it is invalid.
     registry: Option<Result<RegistryAccess, ConfigError>>,
@@ -54,6 +58,7 @@ impl Credentials {
     fn load(security: ClientSecurity) -> anyhow::Result<Self> {
         let tls = security.has_tls.then(|| Tls::load(&security.tls)).transpose()?;
         Ok(Credentials {
+            tokens: token_source(&security)?,
             security,
             tls: tls.map(Arc::new),
             ..Credentials::default()
@@ -73,7 +78,7 @@ impl Credentials {
 
     #[must_use]
     pub fn to_brokers(&self) -> Connector {
-        Connector::new(self.tls.clone(), self.security.login.clone())
+        Connector::new(self.tls.clone(), self.security.login.clone()).with_tokens(self.tokens.clone())
     }
 
     /// # Errors
@@ -87,25 +92,26 @@ impl Credentials {
             .any(|it| it.starts_with("https:"))
             .then(|| Tls::load(&tls))
             .transpose();
-        Ok(Some(registry::Remote {
+        Ok(Some(registry::Remote::new(
             urls,
-            connector: Connector::new(tls.context("cannot use schema.registry.ssl.*")?.map(Arc::new), None),
-            authorization: user_info.map(|it| model::Secret::new(format!("Basic {}", STANDARD.encode(it.expose())))),
-        }))
+            Connector::new(tls.context("cannot use schema.registry.ssl.*")?.map(Arc::new), None),
+            user_info.map(|it| model::Secret::new(format!("Basic {}", STANDARD.encode(it.expose())))),
+        )))
     }
 
-    /// The connector and the `Authorization` header for a URL. `MILLSTREAM_TOKEN` comes before a password.
-    pub(crate) fn to_http(&self, url: &Uri) -> anyhow::Result<(Connector, Option<String>)> {
+    /// The connector and the `Authorization` header for a URL. `MILLSTREAM_TOKEN` comes before the login of the file.
+    pub(crate) async fn to_http(&self, url: &Uri) -> anyhow::Result<(Connector, Option<String>)> {
         let basic = |it: &Login| {
             format!(
                 "Basic {}",
                 STANDARD.encode(format!("{}:{}", it.user, it.password.expose()))
             )
         };
-        let login = token()?
-            .filter(|_| self.takes_token())
-            .map(|it| format!("Bearer {it}"))
-            .or_else(|| self.security.login.as_ref().map(basic));
+        let login = match (token()?.filter(|_| self.takes_token()), &self.tokens) {
+            (Some(token), _) => Some(format!("Bearer {token}")),
+            (None, Some(tokens)) => Some(format!("Bearer {}", tokens.token().await?.expose())),
+            (None, None) => self.security.login.as_ref().map(basic),
+        };
         let tls = match (&self.tls, url.scheme_str() == Some("https")) {
             (None, true) => Some(Arc::new(Tls::load(&self.security.tls)?)),
             (tls, true) => tls.clone(),
@@ -119,6 +125,19 @@ impl Credentials {
         };
         Ok((Connector::new(tls, None), login))
     }
+}
+
+fn token_source(security: &ClientSecurity) -> anyhow::Result<Option<Arc<dyn TokenSource>>> {
+    let Some((endpoint, login)) = security.token_endpoint.clone().zip(security.login.clone()) else {
+        return Ok(None);
+    };
+    let tls = endpoint.url.starts_with("https:").then(|| Tls::load(&endpoint.tls));
+    let tls = tls
+        .transpose()
+        .context("cannot use the certificates for the token endpoint")?;
+
+    let connector = Connector::new(tls.map(Arc::new), None);
+    Ok(Some(Arc::new(Tokens::new(endpoint, login, connector))))
 }
 
 fn read_properties(path: &Path) -> anyhow::Result<ServerProperties> {

@@ -348,7 +348,7 @@ impl HttpClient {
         } else {
             80
         };
-        let (connector, authorization) = self.credentials.to_http(&self.url)?;
+        let (connector, authorization) = self.credentials.to_http(&self.url).await?;
         let opened = Connection::open(&connector, (host, authority.port_u16().unwrap_or(default_port)), host).await;
         let mut connection = opened.map_err(|cause| HttpError::Connect {
             url: self.url.to_string(),

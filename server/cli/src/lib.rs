@@ -16,6 +16,7 @@ pub mod group;
 pub mod health;
 mod http;
 pub mod man;
+mod oauth;
 pub mod offset_argument;
 pub mod options;
 pub mod output;

@@ -58,8 +58,8 @@ pub use quotas::{QuotaEntity, quota_entity, quota_names};
 pub use sample::{ClusterSample, Commit, GroupSample, Retention};
 pub use share_groups::ShareProgress;
 pub use state::{
-    BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumMember,
-    ReplicaLog, Selection,
+    BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumAccess,
+    QuorumMember, ReplicaLog, Selection,
 };
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{Outcome, TransactionAbort, TransactionDescription, TransactionList, TransactionListing};

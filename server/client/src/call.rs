@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
-use model::{BrokerId, GroupId, TopicId, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, GroupId, TopicId, TopicName, TopicPartition};
 use network::quotas::Quotas;
 use network::{Answer, CallError, Connector, Dispatch, Lane, Pool, RequestContext};
 use protocol::{ApiKey, Request, Response, Text};
@@ -40,6 +40,8 @@ const TRANSACTION_OFFSETS_BY_NAME_VERSION_MAX: i16 = 5;
 const ADD_PARTITIONS_VERSION_MAX: i16 = 3;
 /// Version 6 of InitProducerId is for two-phase commits.
 const INIT_PRODUCER_VERSION_MAX: i16 = 5;
+/// From version 13, Produce and Fetch identify topics only by id. Some clusters have no ids, although their brokers offer that version.
+const RECORDS_BY_NAME_VERSION_MAX: i16 = 12;
 /// Extra time for the overall call timeout. The request's own timeout must fire first, because it discards the
 /// unresponsive connection.
 const LIMIT_SLACK: Duration = Duration::from_millis(100);
@@ -396,10 +398,14 @@ impl Client {
                         Request::Produce(_) => &self.inner.produce_pool,
                         _ => &self.inner.pool,
                     };
+                    let version_max = version_max.min(version_for_topics(&request));
                     let mut answer = pool.call(address, lane(&request), request, version_max, wait).await;
                     answer.iter_mut().for_each(|it| self.filter_incoming(context, it));
                     answer.map_err(|source| match source {
                         CallError::Unsupported { api_key, .. } => Error::Unsupported(api_key),
+                        CallError::TooOld { .. } => {
+                            Error::refused(ErrorCode::UnsupportedVersion.code(), None, source.to_string())
+                        }
                         source => Error::Call {
                             address: address.clone(),
                             source,
@@ -453,6 +459,19 @@ pub(crate) fn version_max(api_key: ApiKey) -> i16 {
         ApiKey::AddPartitionsToTxn => ADD_PARTITIONS_VERSION_MAX,
         ApiKey::InitProducerId => INIT_PRODUCER_VERSION_MAX,
         _ => i16::MAX,
+    }
+}
+
+fn version_for_topics(request: &Request) -> i16 {
+    let lacks_id = match request {
+        Request::Produce(produce) => produce.topic_data.iter().any(|topic| topic.topic_id.is_zero()),
+        Request::Fetch(fetch) => fetch.topics.iter().any(|topic| topic.topic_id.is_zero()),
+        _ => false,
+    };
+    if lacks_id {
+        RECORDS_BY_NAME_VERSION_MAX
+    } else {
+        i16::MAX
     }
 }
 

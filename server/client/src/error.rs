@@ -39,7 +39,7 @@ pub enum Error {
     },
     #[error("the broker at {address} did not answer and has left the cluster")]
     Fenced { address: String },
-    #[error("the node does not support {:?}{}", .0, listener_hint(*.0))]
+    #[error("the node does not support {:?}{}", .0, unsupported_hint(*.0))]
     Unsupported(ApiKey),
     #[error("{what} timed out after {} ms", waited.as_millis())]
     Timeout { what: String, waited: Duration },
@@ -91,12 +91,25 @@ fn out_of_range(log_start: Offset, log_end: Offset, truncated_to: Option<Offset>
     }
 }
 
-/// Every broker serves Metadata.
-fn listener_hint(unsupported: ApiKey) -> &'static str {
-    match unsupported {
-        ApiKey::Metadata => "; this may be a controller listener, so use the address of a broker",
-        _ => "",
-    }
+fn unsupported_hint(unsupported: ApiKey) -> String {
+    let version = match unsupported {
+        // Every broker serves it.
+        ApiKey::Metadata => return "; this may be a controller listener, so use the address of a broker".to_owned(),
+        ApiKey::DescribeTransactions | ApiKey::ListTransactions => "3.0 or later",
+        ApiKey::DescribeQuorum | ApiKey::UnregisterBroker => "3.3 or later, with KRaft",
+        ApiKey::DescribeUserScramCredentials | ApiKey::AlterUserScramCredentials => {
+            "3.5 or later, or 2.8 with ZooKeeper"
+        }
+        ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter => "3.9 or later, with KRaft",
+        ApiKey::ConsumerGroupDescribe | ApiKey::DescribeTopicPartitions => "4.0 or later",
+        ApiKey::ShareFetch
+        | ApiKey::ShareAcknowledge
+        | ApiKey::ShareGroupHeartbeat
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::DescribeShareGroupOffsets => "4.2 or later",
+        _ => "2.8 or later",
+    };
+    format!(", which needs Kafka {version}")
 }
 
 fn missing_log(broker: BrokerId, directories: &[String]) -> String {
@@ -174,7 +187,7 @@ impl Error {
             Error::Refused { code, .. } => *code,
             Error::Call { source, .. } => match source {
                 CallError::Timeout { .. } => ErrorCode::RequestTimedOut,
-                CallError::Unsupported { .. } => ErrorCode::UnsupportedVersion,
+                CallError::Unsupported { .. } | CallError::TooOld { .. } => ErrorCode::UnsupportedVersion,
                 CallError::Login { .. } => ErrorCode::SaslAuthenticationFailed,
                 _ => ErrorCode::NetworkException,
             },
@@ -212,6 +225,7 @@ impl Error {
             Error::Call { source, .. } => match source {
                 CallError::Connect { .. } | CallError::Timeout { .. } | CallError::Disconnected { .. } => true,
                 CallError::Unsupported { .. }
+                | CallError::TooOld { .. }
                 | CallError::Encode { .. }
                 | CallError::Decode { .. }
                 | CallError::Login { .. }

@@ -241,7 +241,8 @@ impl FakeNode {
             api_key: range.api_key.code(),
             min_version: *range.advertised.start(),
             max_version: match (range.api_key, flavor) {
-                (ApiKey::AddPartitionsToTxn, Flavor::Unverified) => 3,
+                (ApiKey::AddPartitionsToTxn, Flavor::Unverified | Flavor::Undescribed) => 3,
+                (ApiKey::DescribeTransactions, Flavor::Undescribed) => -1,
                 _ => *range.advertised.end(),
             },
             ..Default::default()

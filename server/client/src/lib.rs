@@ -1,7 +1,7 @@
 //! A Kafka client: typed requests to any node, producers, a fetcher, a group member, queues and admin operations.
 //!
 //! A [`Client`] runs inside a node ([`Client::in_process`]) or outside the cluster ([`Client::connect`]). In-process
-//! requests for the local node are not encoded. The client works with Millstream and with Kafka 3.0 or later. Each call
+//! requests for the local node are not encoded. The client works with Millstream and with Kafka 2.8 or later. Each call
 //! acts as the principal of its [`CallContext`].
 
 pub mod admin;
@@ -27,7 +27,7 @@ pub use error::Error;
 pub use fetcher::{CaughtUp, Chunk, FetchLimits, Fetched, Isolation, MarkerScan, OutOfRange, Start, Tail, TailOptions};
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
 pub use network::quotas::Budget;
-pub use network::{CallError, Connector};
+pub use network::{CallError, Connector, TokenError, TokenSource};
 pub use producer::{
     Acknowledged, BatchOutcome, EncodedBatch, Filled, Outcome, ProduceRecord, Producer, ProducerOptions, RecordError,
     RecordSlot, TransactionError, TransactionalProducer,

@@ -11,6 +11,7 @@ mod sasl;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod token_endpoint;
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,7 @@ pub use first_users::FirstUser;
 pub use registry::RegistryAccess;
 pub use sasl::{Login, Mechanism, OAuthSettings, SaslSettings, ServedMechanism, is_safe_url};
 pub use tls::{ClientAuth, PEM_FILE_PREFIX, Source, Store, TlsSettings};
+pub use token_endpoint::TokenEndpoint;
 
 use crate::broker_settings::BrokerSettings;
 use crate::error::ConfigError;

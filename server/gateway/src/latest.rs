@@ -30,6 +30,7 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// What all lookups of a node share.
 pub(crate) struct LatestRecords {
     indexes: Arc<Mutex<Indexes>>,
+    keys_max: usize,
     /// It has a random key, so that no producer can choose keys that collide.
     hasher: RandomState,
 }
@@ -57,6 +58,7 @@ impl LatestRecords {
     pub(crate) fn new(keys_max: usize) -> Self {
         LatestRecords {
             indexes: Arc::new(Mutex::new(Indexes::new(keys_max))),
+            keys_max,
             hasher: RandomState::new(),
         }
     }
@@ -81,10 +83,15 @@ impl LatestRecords {
         let uncommitted = reader.with_isolation(Isolation::ReadUncommitted);
         let (ends, epochs) = uncommitted.locate(&selected.online, OffsetSpec::Latest).await?;
         let hashes = Vec::from_iter(keys.iter().map(|key| KeyHash(self.hasher.hash_one(&key.bytes))));
+        // Without a topic id, an index from an earlier lookup may be that of a deleted topic.
+        let unshared = selected.topic_id.is_zero().then(|| LatestRecords {
+            hasher: self.hasher.clone(),
+            ..LatestRecords::new(self.keys_max)
+        });
         let mut lookups = Vec::with_capacity(ends.len());
         for (index, end) in ends {
             let lookup = PartitionLookup {
-                shared: self,
+                shared: unshared.as_ref().unwrap_or(self),
                 reader,
                 keys,
                 hashes: &hashes,

@@ -220,7 +220,8 @@ impl ProducerPool {
     pub(crate) async fn recover(&self) {
         for _ in 0..RECOVERY_ATTEMPTS_MAX {
             match self.recover_once().await {
-                Ok(true) => return,
+                // Where they cannot be listed, they are left to their timeout.
+                Ok(true) | Err(client::Error::Unsupported(_)) => return,
                 Ok(false) => {}
                 Err(error) => tracing::debug!(%error, "cannot end interrupted atomic writes"),
             }
@@ -315,6 +316,10 @@ impl PooledProducer<'_> {
             _of_subject,
         } = self;
         producer.commit().await?;
+        if !producer.is_describable() {
+            // The pool cannot ask for these markers later. The write is committed also if this fails.
+            let _ = timeout(MARKERS_WAIT_MAX, producer.await_markers()).await;
+        }
         slot.id.failed_subject = None;
         slot.has_committed = true;
         slot.keep(producer);

@@ -5,13 +5,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::security::Login;
+use config::security::{Login, Mechanism};
 use model::Secret;
 use protocol::Text;
 use tls::{Socket, Tls};
 use tokio::net::{TcpStream, ToSocketAddrs};
 
 use crate::peer::{CallError, Peer};
+use crate::token_source::TokenSource;
 
 /// How long connecting, the exchange of versions and the login may take.
 const CONNECT_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -22,6 +23,7 @@ pub struct Connector {
     client_id: Text,
     tls: Option<Arc<Tls>>,
     login: Option<Arc<Login>>,
+    tokens: Option<Arc<dyn TokenSource>>,
 }
 
 impl Connector {
@@ -32,7 +34,14 @@ impl Connector {
             client_id: Text::default(),
             tls,
             login: login.map(Arc::new),
+            tokens: None,
         }
+    }
+
+    /// A login with OAUTHBEARER needs them.
+    #[must_use]
+    pub fn with_tokens(self, tokens: Option<Arc<dyn TokenSource>>) -> Self {
+        Connector { tokens, ..self }
     }
 
     #[must_use]
@@ -48,11 +57,18 @@ impl Connector {
         self.login.as_deref()
     }
 
-    /// The same with another user. `None` if it has no login, and so no mechanism.
+    /// Whether it logs in with PLAIN or SCRAM.
+    #[must_use]
+    pub fn sends_password(&self) -> bool {
+        self.login()
+            .is_some_and(|login| login.mechanism != Mechanism::OAuthBearer)
+    }
+
+    /// The same with another user. `None` if it has no mechanism for passwords.
     #[must_use]
     pub fn as_user(&self, user: &str, password: &Secret) -> Option<Self> {
         let login = Login {
-            mechanism: self.login.as_ref()?.mechanism,
+            mechanism: self.login().filter(|_| self.sends_password())?.mechanism,
             user: user.to_owned(),
             password: password.clone(),
         };
@@ -114,7 +130,7 @@ impl Connector {
             })?;
             let peer = Peer::charging(stream, address, self.client_id.clone(), memory).await?;
             match &self.login {
-                Some(login) => Box::pin(peer.logged_in(login.clone())).await,
+                Some(login) => Box::pin(peer.logged_in(login.clone(), self.tokens.clone())).await,
                 None => Ok(peer),
             }
         })

@@ -26,6 +26,7 @@ pub mod security_configs;
 mod sending;
 pub mod spare_time;
 mod time_limit;
+mod token_source;
 mod token_verifier;
 
 pub use admission::{Admission, ConnectionQuotas};
@@ -41,4 +42,5 @@ pub use peer::{CallError, Peer};
 pub use pool::{Lane, Pool};
 pub use process_watch::{Liveness, ProcessWatch};
 pub use time_limit::within;
+pub use token_source::{TokenError, TokenSource};
 pub use token_verifier::TokenVerifier;

@@ -4,6 +4,7 @@
 //! is sufficient. Any error closes the connection and fails all pending calls.
 
 mod login;
+mod older_forms;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -47,6 +48,12 @@ pub enum CallError {
     Disconnected { address: String },
     #[error("{address} supports no compatible version of {api_key:?}")]
     Unsupported { address: String, api_key: ApiKey },
+    #[error("{address} does not support {feature}, which needs Kafka {kafka_version} or later")]
+    TooOld {
+        address: String,
+        feature: &'static str,
+        kafka_version: &'static str,
+    },
     #[error("cannot encode the {api_key:?} request")]
     Encode {
         api_key: ApiKey,
@@ -203,13 +210,14 @@ impl Peer {
             })
     }
 
-    /// Sends a request with the highest common version up to `version_max`, and waits up to `wait` for the response.
+    /// Sends a request with the highest common version up to `version_max`, and waits up to `wait` for the response. Both
+    /// have their current form, also if the broker only knows an older one.
     ///
     /// # Errors
     /// If there is no common version, the connection closes, the call times out or the response cannot be decoded.
     pub async fn call(&self, request: Request, version_max: i16, wait: Duration) -> Result<Response, CallError> {
         let version = self.version(request.api_key(), version_max)?;
-        self.call_version(request, version, wait).await
+        CallError::within(wait, &self.address, self.exchange_fitted(request, version)).await
     }
 
     /// Like [`Peer::call`], with a version that the caller chose using [`Peer::version`].
@@ -240,14 +248,11 @@ impl Peer {
         let pieces = self
             .encode(&request, version, correlation_id)
             .map_err(|source| CallError::Encode { api_key, source })?;
-        let disconnected = || CallError::Disconnected {
-            address: self.address.clone(),
-        };
         let (sender, answer) = oneshot::channel();
         let outgoing = Outgoing { pieces, answer: sender };
-        self.outgoing.send(outgoing).await.map_err(|_| disconnected())?;
+        self.outgoing.send(outgoing).await.map_err(|_| self.disconnected())?;
         drop(turn);
-        let frame = answer.await.map_err(|_| disconnected())?;
+        let frame = answer.await.map_err(|_| self.disconnected())?;
         let decode = |source| CallError::Decode {
             address: self.address.clone(),
             api_key,
@@ -256,9 +261,15 @@ impl Peer {
         let mut reader = Reader::new(frame);
         let answered = decode_response_header(api_key, version, &mut reader).map_err(decode)?;
         if answered != correlation_id {
-            return Err(disconnected());
+            return Err(self.disconnected());
         }
         Response::decode(api_key, version, &mut reader).map_err(decode)
+    }
+
+    fn disconnected(&self) -> CallError {
+        CallError::Disconnected {
+            address: self.address.clone(),
+        }
     }
 
     fn encode(&self, request: &Request, version: i16, correlation_id: i32) -> Result<Vec<Bytes>, EncodeError> {

@@ -36,6 +36,7 @@ mod runtime;
 mod schema_use;
 mod scripts;
 mod tasks;
+mod topic_limits;
 mod trials;
 mod validator_pool;
 mod worker;

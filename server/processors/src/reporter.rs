@@ -18,6 +18,7 @@ use tracing::warn;
 use crate::follower::await_layout;
 use crate::reports::Reports;
 use crate::tasks::TaskBoard;
+use crate::topic_limits;
 
 /// How often changed counts are reported. A change of phase is reported at once.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -104,14 +105,14 @@ impl Reporter {
                 .into(),
             ..NewTopic::named(name.clone())
         };
-        let mut created = self.client.create_topic(&self.context, &topic, false).await;
+        let mut created = topic_limits::create(&self.client, &self.context, &topic).await;
         if created
             .as_ref()
             .is_err_and(|error| error.code() == ErrorCode::InvalidReplicationFactor)
         {
             // The configured factor exceeds the number of brokers. The controller adds replicas as far as it can.
             topic.replication_factor = Some(1);
-            created = self.client.create_topic(&self.context, &topic, false).await;
+            created = topic_limits::create(&self.client, &self.context, &topic).await;
         }
         match created {
             Err(error) if error.code() != ErrorCode::TopicAlreadyExists => Err(error),

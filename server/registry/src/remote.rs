@@ -1,11 +1,15 @@
 //! The registry of a worker's cluster. The worker asks it for what is wanted, and keeps the answers in its own store.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use client::Connector;
 use client::http::{fetch_document, percent_encoded};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
 use hyper::{Method, Request};
 use model::Secret;
@@ -23,14 +27,23 @@ const LISTED_MAX: usize = 1000;
 const ASKED_MAX: usize = 100_000;
 /// The codes for an unknown subject, version, schema or level. A bare 404 may come from a wrong URL.
 const NOT_FOUND: std::ops::RangeInclusive<i64> = 40401..=40409;
+/// How long a URL may be silent before the next one is tried as well.
+const HEAD_START: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
 pub struct Remote {
-    /// They are tried in this order. None ends in a slash.
-    pub urls: Vec<String>,
-    /// For `https`.
-    pub connector: Connector,
-    pub authorization: Option<Secret>,
+    pub(crate) urls: Vec<String>,
+    /// The index of the URL that has answered last. It is tried first.
+    responsive: Arc<AtomicUsize>,
+    connector: Connector,
+    authorization: Option<Secret>,
+}
+
+/// What one URL has made of a request.
+enum Attempt {
+    Answered(Result<Option<Value>, Error>),
+    /// Another URL may do better. It has the cause.
+    Failed(String),
 }
 
 /// A version as the registry has shown it.
@@ -189,6 +202,17 @@ impl Registry {
 }
 
 impl Remote {
+    /// No URL ends in a slash. `connector` is for those with `https`.
+    #[must_use]
+    pub fn new(urls: Vec<String>, connector: Connector, authorization: Option<Secret>) -> Self {
+        Remote {
+            urls,
+            responsive: Arc::default(),
+            connector,
+            authorization,
+        }
+    }
+
     /// Returns the id.
     pub(crate) async fn register(&self, subject: &str, candidate: &Candidate) -> Result<i32, Error> {
         self.config(subject).await?;
@@ -271,41 +295,65 @@ impl Remote {
 
     /// `None` if the registry says that there is no such thing. A registration can be repeated, like a read.
     async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Option<Value>, Error> {
+        let mut untried = Vec::from_iter(self.urls.iter().enumerate());
+        untried.rotate_left(self.responsive.load(Ordering::Relaxed));
+        let mut untried = untried.into_iter();
+        let mut attempts = FuturesUnordered::new();
         let mut causes = Vec::new();
-        for url in &self.urls {
-            let mut request = Request::builder()
-                .method(&method)
-                .uri(format!("{url}{path}"))
-                .header(CONTENT_TYPE, "application/json");
-            if let Some(login) = &self.authorization {
-                request = request.header(AUTHORIZATION, login.expose());
+
+        loop {
+            if let Some((index, url)) = untried.next() {
+                let request = self.request(&method, &format!("{url}{path}"), body.clone())?;
+                attempts.push(async move { (index, url, self.ask(url, request).await) });
             }
-            let request = request
-                .body(body.clone())
-                .map_err(|error| Code::InvalidSubject.because(error.to_string()))?;
-            let cause = match fetch_document(&self.connector, request).await {
-                Ok(response) => {
-                    let document: Value = serde_json::from_slice(response.body()).unwrap_or_default();
-                    let (code, message) = (
-                        document["error_code"].as_i64(),
-                        document["message"].as_str().unwrap_or_default(),
-                    );
-                    let refused = |code: Code| {
-                        Err(code.because(format!("the schema registry at {url} refuses: {message:.2000}")))
-                    };
-                    match response.status().as_u16() {
-                        200 if !document.is_null() => return Ok(Some(document)),
-                        404 if code.is_some_and(|it| NOT_FOUND.contains(&it)) => return Ok(None),
-                        409 => return refused(Code::Incompatible),
-                        422 => return refused(Code::InvalidSchema),
-                        _ => format!("it answers {} {message:.200}", response.status()),
-                    }
-                }
-                Err(error) => describe(&error),
+            let ended = tokio::select! {
+                ended = attempts.next() => ended,
+                () = tokio::time::sleep(HEAD_START), if untried.len() > 0 => continue,
             };
-            causes.push(format!("{url}: {}", cause.trim_end()));
+            match ended {
+                Some((index, _, Attempt::Answered(answer))) => {
+                    self.responsive.store(index, Ordering::Relaxed);
+                    return answer;
+                }
+                Some((_, url, Attempt::Failed(cause))) => causes.push(format!("{url}: {}", cause.trim_end())),
+                None => {
+                    let causes = causes.join("; ");
+                    return Err(Code::Timeout.because(format!("cannot use the schema registry at {causes}")));
+                }
+            }
         }
-        Err(Code::Timeout.because(format!("cannot use the schema registry at {}", causes.join("; "))))
+    }
+
+    fn request(&self, method: &Method, url: &str, body: Bytes) -> Result<Request<Bytes>, Error> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri(url)
+            .header(CONTENT_TYPE, "application/json");
+        if let Some(login) = &self.authorization {
+            request = request.header(AUTHORIZATION, login.expose());
+        }
+        request
+            .body(body)
+            .map_err(|error| Code::InvalidSubject.because(error.to_string()))
+    }
+
+    async fn ask(&self, url: &str, request: Request<Bytes>) -> Attempt {
+        let response = match fetch_document(&self.connector, request).await {
+            Ok(response) => response,
+            Err(error) => return Attempt::Failed(describe(&error)),
+        };
+        let document: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let code = document["error_code"].as_i64();
+        let message = document["message"].as_str().unwrap_or_default();
+        let refused = |code: Code| Err(code.because(format!("the schema registry at {url} refuses: {message:.2000}")));
+
+        Attempt::Answered(match response.status().as_u16() {
+            200 if !document.is_null() => Ok(Some(document)),
+            404 if code.is_some_and(|it| NOT_FOUND.contains(&it)) => Ok(None),
+            409 => refused(Code::Incompatible),
+            422 => refused(Code::InvalidSchema),
+            _ => return Attempt::Failed(format!("it answers {} {message:.200}", response.status())),
+        })
     }
 }
 
@@ -318,4 +366,37 @@ fn number(value: &Value) -> Result<i32, Error> {
 
 fn unreadable() -> Error {
     Code::Timeout.because("the answer from schema.registry.url is not that of a schema registry")
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn requests_keep_to_the_url_that_answers() {
+        const REQUESTS: usize = 3;
+        let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let live = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let urls = [frozen.local_addr(), live.local_addr()].map(|address| format!("http://{}", address.unwrap()));
+        tokio::spawn(async move {
+            for _ in 0..REQUESTS {
+                let (mut stream, _) = live.accept().await.unwrap();
+                let mut head = Vec::new();
+                while !head.ends_with(b"\r\n\r\n") {
+                    head.push(stream.read_u8().await.unwrap());
+                }
+                let response = b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\n[1]";
+                stream.write_all(response).await.unwrap();
+            }
+        });
+
+        let remote = Remote::new(urls.into(), Connector::default(), None);
+        for _ in 0..REQUESTS {
+            assert_eq!(remote.clone().list("/subjects").await.unwrap(), [1]);
+            assert_eq!(remote.responsive.load(Ordering::Relaxed), 1);
+        }
+    }
 }

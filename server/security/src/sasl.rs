@@ -25,6 +25,13 @@ pub fn plain_message(user: &str, password: &Secret) -> Vec<u8> {
     format!("\0{user}\0{}", password.expose()).into_bytes()
 }
 
+#[must_use]
+pub fn bearer_message(token: &Secret, extensions: &BTreeMap<String, String>) -> Vec<u8> {
+    let mut pairs = vec![format!("auth=Bearer {}", token.expose())];
+    pairs.extend(extensions.iter().map(|(name, value)| format!("{name}={value}")));
+    format!("n,,\x01{}\x01\x01", pairs.join("\x01")).into_bytes()
+}
+
 /// Returns the user.
 ///
 /// # Errors

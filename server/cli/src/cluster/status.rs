@@ -13,16 +13,18 @@ use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_
 const PARTITIONS_SHOWN_MAX: usize = 8;
 
 pub(super) async fn describe(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
-    let status = ClusterStatus::new(&client.cluster_state(context).await?, output.is_json());
+    let state = client.cluster_state(context).await?;
+    let status = ClusterStatus::new(&state, output.is_json());
     if output.is_json() {
         return print_json(&json!(status));
     }
     print_line(&format!("cluster {}\n", status.cluster_id))?;
     print_nodes(&status.nodes)?;
     print_line("")?;
-    match &status.quorum {
-        Some(quorum) => print_quorum(quorum)?,
-        None => print_line("no active controller")?,
+    match (&status.quorum, state.controller()) {
+        (Some(quorum), _) => print_quorum(quorum)?,
+        (None, Some(controller)) => print_line(&format!("broker {controller} is the controller"))?,
+        (None, None) => print_line("no active controller")?,
     }
     if !status.faults.is_empty() {
         tell(&format!(

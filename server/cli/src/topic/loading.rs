@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::http::{HttpArgs, HttpClient, HttpError, Payload};
 use crate::options::ClusterArgs;
+use crate::output::tell;
 
 /// During an outage, a node tries a write for about this long before it says why it has failed.
 pub(super) const WRITE_WAIT: Duration = Duration::from_secs(30);
@@ -40,17 +41,29 @@ impl TopicApi {
         Box::pin(self.api.exists(&self.path))
     }
 
-    /// It is no error if another load has created the topic meanwhile. Returns false then.
-    pub fn create(&self, definition: Value) -> Asking<'_, bool> {
+    /// It is no error if another load has created the topic meanwhile. Returns false then. If the cluster refuses the topic, it
+    /// is tried without the `optional` configuration keys.
+    pub fn create(&self, mut definition: Value, optional: Vec<&'static str>) -> Asking<'_, bool> {
         Box::pin(async move {
-            match self
-                .api
-                .send(Method::POST, "/api/v1/topics", Payload::Json(definition))
-                .await
-            {
-                Err(_) if self.exists().await.unwrap_or(false) => Ok(false),
-                created => created.map(|_| true),
+            let post = |definition| self.api.send(Method::POST, "/api/v1/topics", Payload::Json(definition));
+            let error = match post(definition.clone()).await {
+                Ok(_) => return Ok(true),
+                Err(_) if self.exists().await.unwrap_or(false) => return Ok(false),
+                Err(error) => error,
+            };
+            if optional.is_empty() || !matches!(error.downcast_ref(), Some(HttpError::Refused(_))) {
+                return Err(error);
             }
+
+            if let Some(configs) = definition["configs"].as_object_mut() {
+                configs.retain(|key, _| !optional.contains(&key.as_str()));
+            }
+            post(definition).await?;
+            tell(&format!(
+                "warning: the topic has the cluster's default for {}: {error}",
+                optional.join(" and ")
+            ));
+            Ok(true)
         })
     }
 

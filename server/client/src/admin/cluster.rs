@@ -2,7 +2,7 @@
 
 use model::BrokerId;
 use protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use protocol::messages::describe_cluster_response::DescribeClusterResponse;
+use protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
 
 use super::answer_of;
 use super::probe::node_from;
@@ -41,13 +41,33 @@ impl Client {
             include_fenced_brokers,
             ..Default::default()
         };
-        self.administer(context, Target::AnyBroker, request, |response| {
+        let described = self.administer(context, Target::AnyBroker, request, |response| {
             let response = answer_of!(response, DescribeCluster);
             Error::check(response.error_code, response.error_message.as_deref(), || {
                 "describing the cluster".to_owned()
             })?;
             Ok(response)
+        });
+        match described.await {
+            Err(Error::Unsupported(_)) => self.cluster_from_metadata(context).await,
+            described => described,
+        }
+    }
+
+    async fn cluster_from_metadata(&self, context: &CallContext) -> Result<DescribeClusterResponse, Error> {
+        let metadata = self.ask_metadata(context, Some(Vec::new()), false).await?;
+        let brokers = metadata.brokers.into_iter().map(|broker| DescribeClusterBroker {
+            broker_id: broker.node_id,
+            host: broker.host,
+            port: broker.port,
+            rack: broker.rack,
+            ..Default::default()
+        });
+        Ok(DescribeClusterResponse {
+            cluster_id: metadata.cluster_id.unwrap_or_default(),
+            controller_id: metadata.controller_id,
+            brokers: brokers.collect(),
+            ..Default::default()
         })
-        .await
     }
 }

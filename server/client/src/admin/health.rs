@@ -166,6 +166,7 @@ impl ClusterState {
                 }
                 faults.extend(self.missing_votes(quorum));
             }
+            None if !self.lacks_controller() => {}
             None => faults.push(ClusterFault::new(
                 FaultKind::NoQuorum,
                 &Vec::from_iter(
@@ -745,6 +746,28 @@ mod tests {
                 "unreachable_broker [1]"
             ]
         );
+    }
+
+    #[test]
+    fn a_cluster_that_does_not_describe_a_quorum_may_still_have_a_controller() {
+        use crate::admin::QuorumAccess::{Denied, Unsupported};
+
+        for (quorum_access, controller, is_apache_kafka, lacks_controller) in [
+            (Unsupported, Some(1), false, false),
+            (Unsupported, None, true, true),
+            (Denied, Some(1), true, false),
+            (Denied, Some(1), false, true),
+        ] {
+            let state = ClusterState {
+                quorum: None,
+                quorum_access,
+                named_controller: controller.map(BrokerId::new),
+                is_apache_kafka,
+                ..cluster("aaa", &[&[1, 2]])
+            };
+            let has_fault = state.faults().iter().any(|fault| fault.kind == FaultKind::NoQuorum);
+            assert_eq!(has_fault, lacks_controller, "{quorum_access:?}");
+        }
     }
 
     #[test]

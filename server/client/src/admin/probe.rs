@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::{BrokerId, Gather, PartitionIndex, TopicName, TopicPartition};
-use network::Peer;
+use network::{CallError, Peer};
 use protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::{Request, Response, Text};
@@ -21,6 +21,14 @@ pub(super) const PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The non-empty configuration values of a resource, by key.
 pub(super) type Values = BTreeMap<String, String>;
+
+/// Why a probe has no response.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Unanswered {
+    /// The node runs, but lacks the API.
+    Unsupported,
+    Failed,
+}
 
 impl Client {
     /// Returns `None` if the node does not answer in time.
@@ -58,15 +66,19 @@ impl Session {
     }
 
     pub(super) async fn ask(&mut self, request: Request) -> Option<Response> {
+        self.try_ask(request).await.ok()
+    }
+
+    pub(super) async fn try_ask(&mut self, request: Request) -> Result<Response, Unanswered> {
         if self.has_failed {
-            return None;
+            return Err(Unanswered::Failed);
         }
         let answer = self.exchange(request).await;
-        self.has_failed = answer.is_none();
+        self.has_failed = matches!(answer, Err(Unanswered::Failed));
         answer
     }
 
-    async fn exchange(&mut self, request: Request) -> Option<Response> {
+    async fn exchange(&mut self, request: Request) -> Result<Response, Unanswered> {
         let Route::Remote(address) = &self.route else {
             // An in-process request may never wait, and a series of them must not hold the thread.
             tokio::task::yield_now().await;
@@ -74,9 +86,11 @@ impl Session {
                 .client
                 .exchange(&self.context, &self.route, request, PROBE_WAIT_MAX)
                 .await
-                .ok();
+                .map_err(|_| Unanswered::Failed);
         };
-        self.client.check_outgoing(&self.context, &request).ok()?;
+        self.client
+            .check_outgoing(&self.context, &request)
+            .map_err(|_| Unanswered::Failed)?;
         let call = async {
             let peer = match &mut self.peer {
                 Some(peer) => peer,
@@ -85,11 +99,17 @@ impl Session {
             let version_max = version_max(request.api_key());
             peer.call(request, version_max, PROBE_WAIT_MAX).await
         };
-        let mut answer = timeout(PROBE_WAIT_MAX, call).await.ok()?;
+        let mut answer = timeout(PROBE_WAIT_MAX, call).await.map_err(|_| Unanswered::Failed)?;
         answer
             .iter_mut()
             .for_each(|it| self.client.filter_incoming(&self.context, it));
-        answer.inspect_err(|error| tracing::debug!(%error, "probe failed")).ok()
+        answer.map_err(|error| {
+            tracing::debug!(%error, "probe failed");
+            match error {
+                CallError::Unsupported { .. } | CallError::TooOld { .. } => Unanswered::Unsupported,
+                _ => Unanswered::Failed,
+            }
+        })
     }
 }
 

@@ -50,7 +50,8 @@ impl Client {
         .await
     }
 
-    /// Like [`Client::describe_producers`], with one attempt for each leader. Leaves out the partitions that do not exist.
+    /// Like [`Client::describe_producers`], with one attempt for each leader. Leaves out the partitions that do not exist, and those
+    /// whose leader lacks this request.
     pub(crate) async fn producers_of(
         &self,
         context: &CallContext,
@@ -67,6 +68,9 @@ impl Client {
         let mut found = BTreeMap::new();
         for (leader, led) in by_leader {
             let described = self.producers_at(context, leader, &led).await;
+            if matches!(described, Err(Error::Unsupported(_))) {
+                continue;
+            }
             // The leaders may have changed.
             let forget = |_: &Error| led.iter().for_each(|it| self.routing().forget_topic(&it.topic));
             found.extend(described.inspect_err(forget)?);

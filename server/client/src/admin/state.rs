@@ -22,6 +22,9 @@ pub struct ClusterState {
     pub brokers: BTreeMap<BrokerId, BrokerState>,
     /// `None` if no active controller answered.
     pub quorum: Option<Quorum>,
+    pub quorum_access: QuorumAccess,
+    /// The controller that the brokers name. With a quorum, it is any broker.
+    pub named_controller: Option<BrokerId>,
     /// The configuration of each node that answered.
     pub settings: BTreeMap<BrokerId, NodeSettings>,
     pub topic_ids: BTreeMap<TopicName, TopicId>,
@@ -32,6 +35,17 @@ pub struct ClusterState {
     pub open_transactions: Vec<OpenTransaction>,
     /// Whether all nodes are known to run Apache Kafka. A worker sets it.
     pub is_apache_kafka: bool,
+}
+
+/// Whether the cluster describes a controller quorum.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum QuorumAccess {
+    #[default]
+    Offered,
+    /// As with ZooKeeper.
+    Unsupported,
+    /// As in hosted services.
+    Denied,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -153,6 +167,20 @@ impl ClusterState {
             }
         }
         loads
+    }
+
+    /// The active controller, also of a cluster without a quorum.
+    #[must_use]
+    pub fn controller(&self) -> Option<BrokerId> {
+        match self.quorum_access {
+            QuorumAccess::Unsupported => self.named_controller.filter(|id| self.is_running(*id)),
+            QuorumAccess::Offered | QuorumAccess::Denied => self.quorum.as_ref().map(|quorum| quorum.leader),
+        }
+    }
+
+    /// A worker does not judge the controllers that its Kafka cluster hides from it.
+    pub(super) fn lacks_controller(&self) -> bool {
+        self.controller().is_none() && !(self.is_apache_kafka && self.quorum_access == QuorumAccess::Denied)
     }
 
     /// The ids in any node's `controller.quorum.voters`. Without an active controller, nothing else names the voters.

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use model::{BrokerId, ErrorCode, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
-use network::CallError;
 use protocol::Response;
 use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use protocol::messages::describe_log_dirs_response::DescribeLogDirsResponse;
 use protocol::messages::describe_topic_partitions_request::{DescribeTopicPartitionsRequest, TopicRequest};
 use protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use protocol::messages::metadata_request::MetadataRequest;
@@ -20,8 +20,10 @@ use super::configs::ConfigResource;
 use super::health::{ClusterFault, FaultKind};
 use super::moves::moves_from;
 use super::plan::Move;
-use super::probe::{Values, node_from, partition_from, values_from, values_request};
-use super::state::{BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, ReplicaLog, except};
+use super::probe::{Session, Unanswered, Values, node_from, partition_from, values_from, values_request};
+use super::state::{
+    BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumAccess, ReplicaLog, except,
+};
 use super::throttles::THROTTLED_REPLICAS;
 use super::voters::{quorum_from, quorum_request};
 use crate::call::Route;
@@ -74,10 +76,10 @@ impl Client {
     pub async fn cluster_state(&self, context: &CallContext) -> Result<ClusterState, Error> {
         let mut state = self.all_brokers(context).await?;
         let entry = self.any_broker(None).await?;
-        let (reports, (quorum, settings), moves) = tokio::join!(
+        let (reports, (access, quorum, settings), moves) = tokio::join!(
             self.broker_reports(context, &state),
             self.probe_quorum(context, &entry, &state),
-            self.probe(context, &entry, ListPartitionReassignmentsRequest::default().into()),
+            self.probe_moves(context, &entry, &state),
         );
         // A broker may have restarted before it answered. Partitions that were read earlier would still show it as in sync.
         self.add_partitions_to(&mut state, context).await?;
@@ -85,8 +87,8 @@ impl Client {
             self.configs_of_lagging(context, &entry, &state),
             self.awaited_replicas(context, &entry, &state),
         );
-        (state.quorum, state.settings) = (quorum, settings);
-        add_moves(&mut state, moves.and_then(|it| moves_from(it).ok()).unwrap_or_default());
+        (state.quorum_access, state.quorum, state.settings) = (access, quorum, settings);
+        add_moves(&mut state, moves.unwrap_or_default());
         if let Some(own_id) = self.local_id() {
             state
                 .reported_faults
@@ -117,6 +119,18 @@ impl Client {
         let leaders = self.running_leaders(&state);
         state.open_transactions = self.probe_transactions(context, leaders).await.transactions;
         Ok(state)
+    }
+
+    async fn probe_moves(&self, context: &CallContext, entry: &Route, state: &ClusterState) -> Option<Vec<Move>> {
+        let request = || ListPartitionReassignmentsRequest::default().into();
+        match moves_from(self.probe(context, entry, request()).await?) {
+            // With ZooKeeper, a broker does not forward the request.
+            Err(error) if error.code() == ErrorCode::NotController && self.local_id().is_none() => {
+                let controller = self.route_to(&state.brokers.get(&state.named_controller?)?.node);
+                moves_from(self.probe(context, &controller, request()).await?).ok()
+            }
+            listed => listed.ok(),
+        }
     }
 
     fn running_leaders(&self, state: &ClusterState) -> Vec<(Route, Vec<TopicPartition>)> {
@@ -150,14 +164,8 @@ impl Client {
     }
 
     async fn all_brokers(&self, context: &CallContext) -> Result<ClusterState, Error> {
-        let response = match self.ask_cluster(context, true).await {
-            // Kafka lists fenced brokers only since 4.0.
-            Err(Error::Call {
-                source: CallError::Encode { .. },
-                ..
-            }) => self.ask_cluster(context, false).await?,
-            found => found?,
-        };
+        // Kafka lists fenced brokers only since 4.0.
+        let response = self.ask_cluster(context, true).await?;
         let brokers = response.brokers.iter().filter_map(|row| {
             let broker = BrokerState {
                 node: node_from(row)?,
@@ -169,6 +177,7 @@ impl Client {
         Ok(ClusterState {
             id: response.cluster_id.to_string(),
             brokers: brokers.gather(),
+            named_controller: BrokerId::from_wire(response.controller_id),
             ..ClusterState::default()
         })
     }
@@ -213,10 +222,16 @@ impl Client {
                     ..Default::default()
                 };
                 request.unknown_tagged_fields.push(ClusterFault::TAG, Bytes::new());
+                let mut session = Session::new(&client, &context, route.clone());
                 let (settings, answer) = tokio::join!(
                     client.node_settings(&context, &route, id),
-                    client.probe(&context, &route, request.into())
+                    session.try_ask(request.into())
                 );
+                let answer = match answer {
+                    // The broker runs, and hides its directories.
+                    Err(Unanswered::Unsupported) => Some(DescribeLogDirsResponse::default().into()),
+                    answer => answer.ok(),
+                };
                 BrokerReport { id, settings, answer }
             });
         }
@@ -229,11 +244,15 @@ impl Client {
         context: &CallContext,
         entry: &Route,
         state: &ClusterState,
-    ) -> (Option<Quorum>, BTreeMap<BrokerId, NodeSettings>) {
-        let quorum = self
-            .probe(context, entry, quorum_request())
-            .await
-            .and_then(|it| quorum_from(it).ok());
+    ) -> (QuorumAccess, Option<Quorum>, BTreeMap<BrokerId, NodeSettings>) {
+        let answer = Session::new(self, context, entry.clone())
+            .try_ask(quorum_request())
+            .await;
+        let (access, quorum) = match answer.map(quorum_from) {
+            Err(Unanswered::Unsupported) => (QuorumAccess::Unsupported, None),
+            Ok(Err(error)) if error.code() == ErrorCode::ClusterAuthorizationFailed => (QuorumAccess::Denied, None),
+            answer => (QuorumAccess::Offered, answer.ok().and_then(Result::ok)),
+        };
         let mut asked = JoinSet::new();
         for voter in quorum.iter().flat_map(|quorum| &quorum.voters) {
             if let Some(endpoint) = &voter.endpoint
@@ -246,7 +265,7 @@ impl Client {
             }
         }
         let settings = asked.join_all().await;
-        (quorum, settings.into_iter().flatten().gather())
+        (access, quorum, settings.into_iter().flatten().gather())
     }
 
     async fn node_settings(&self, context: &CallContext, route: &Route, id: BrokerId) -> Option<NodeSettings> {

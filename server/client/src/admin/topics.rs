@@ -137,22 +137,46 @@ impl Client {
                 validate_only,
                 ..Default::default()
             };
-            let created = self
-                .administer(context, Target::Controller, request, |response| {
-                    let response = answer_of!(response, CreateTopics);
-                    let row = response.topics.iter().find(|row| row.name == topic.name.as_str());
-                    let row = row.ok_or_else(|| lacking(ApiKey::CreateTopics, &topic.name))?;
-                    Error::check(row.error_code, row.error_message.as_deref(), || {
-                        format!("creating topic {}", topic.name)
-                    })?;
-                    Ok(created(row, topic.name.clone()))
-                })
-                .await?;
+            let read = |response| {
+                let response = answer_of!(response, CreateTopics);
+                let row = response.topics.iter().find(|row| row.name == topic.name.as_str());
+                let row = row.ok_or_else(|| lacking(ApiKey::CreateTopics, &topic.name))?;
+                Error::check(row.error_code, row.error_message.as_deref(), || {
+                    format!("creating topic {}", topic.name)
+                })?;
+                Ok(created(row, topic.name.clone()))
+            };
+
+            let mut retry = Retry::within(VISIBLE_WAIT_MAX);
+            let mut created = loop {
+                match self
+                    .administer(context, Target::Controller, request.clone(), read)
+                    .await
+                {
+                    Err(error) if self.may_be_leaving(context, &topic.name, &error).await && retry.pause().await => {}
+                    answer => break answer?,
+                }
+            };
             if !validate_only {
                 self.await_leaders(context, &topic.name, 1).await;
+                // A response before version 7 has no id.
+                if created.id.is_zero()
+                    && let Ok(found) = self.topic(context, &topic.name).await
+                {
+                    created.id = found.id;
+                }
             }
             Ok(created)
         })
+    }
+
+    /// With ZooKeeper, a deleted topic leaves the metadata at once, but blocks its name until its logs are gone.
+    async fn may_be_leaving(&self, context: &CallContext, name: &TopicName, refusal: &Error) -> bool {
+        if refusal.code() != ErrorCode::TopicAlreadyExists || self.local_id().is_some() {
+            return false;
+        }
+        let shown = self.ask_topic(context, name, false).await;
+        shown.is_err_and(|error| error.is_unknown_topic())
     }
 
     /// Waits until the metadata shows at least `partitions_min` partitions, each with a leader.
@@ -234,6 +258,8 @@ impl Client {
         };
         let request = DeleteTopicsRequest {
             topics: vec![topic],
+            // For a broker before version 6, which knows no ids.
+            topic_names: Vec::from_iter(self.local_id().is_none().then(|| Text::from(name.as_str()))),
             timeout_ms: CHANGE_WAIT_MS,
             ..Default::default()
         };
@@ -248,23 +274,30 @@ impl Client {
                 Ok(row.topic_id)
             })
             .await;
-        if let (Ok(id), None) = (&deleted, self.local_id()) {
-            Box::pin(self.await_deletion(context, name, *id)).await;
+        if let (Ok(deleted_id), None) = (&deleted, self.local_id()) {
+            let id = if deleted_id.is_zero() { id } else { *deleted_id };
+            Box::pin(self.await_deletion(context, name, id)).await;
         }
         self.routing().forget_topic(name);
         deleted.map(drop)
     }
 
     /// A Kafka broker answers before it has applied the deletion. The caller's next request would still find the topic.
+    /// A zero `id` stands for any topic of that name.
     async fn await_deletion(&self, context: &CallContext, name: &TopicName, id: TopicId) {
         let mut retry = Retry::within(VISIBLE_WAIT_MAX);
+        let is_deleted = move |shown: TopicId| id.is_zero() || shown == id;
         loop {
-            let is_shown = self.ask_topic(context, name, false).await.is_ok_and(|it| it.id == id);
+            let is_shown = self
+                .ask_topic(context, name, false)
+                .await
+                .is_ok_and(|it| is_deleted(it.id));
             if !is_shown || !retry.pause().await {
                 break;
             }
         }
-        let is_current = move |topic: &MetadataResponseTopic| topic.topic_id != id || topic.partitions.is_empty();
+        let is_current =
+            move |topic: &MetadataResponseTopic| !is_deleted(topic.topic_id) || topic.partitions.is_empty();
         self.await_spread(context, name, is_current).await;
     }
 

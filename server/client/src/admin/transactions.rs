@@ -126,7 +126,7 @@ impl Client {
     /// Asks all brokers for the transactional ids that are visible to the principal.
     ///
     /// # Errors
-    /// If no broker answers.
+    /// If no broker answers, or one is too old for this request.
     pub async fn list_transactions(&self, context: &CallContext) -> Result<TransactionList, Error> {
         self.list_transactions_of(context, Vec::new(), self.options().call_wait_max / 3)
             .await
@@ -156,6 +156,7 @@ impl Client {
                     answered.insert(id);
                     by_id.extend(listed.into_iter().map(|it| (it.transactional_id.clone(), it)));
                 }
+                Err(error @ Error::Unsupported(_)) => return Err(error),
                 Err(error) => {
                     list.failures.insert(id, error);
                 }

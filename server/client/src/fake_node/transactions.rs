@@ -40,6 +40,8 @@ pub(crate) enum Flavor {
     V2,
     Verified,
     Unverified,
+    /// Kafka 2.8, which also lacks DescribeTransactions.
+    Undescribed,
 }
 
 #[derive(Default)]
@@ -97,6 +99,7 @@ impl State {
                 .into()
             }
             Request::ListTransactions(_) => self.list_transactions(refusal).into(),
+            Request::DescribeTransactions(_) if self.flavor == Flavor::Undescribed => panic!("the API is not offered"),
             Request::DescribeTransactions(request) => DescribeTransactionsResponse {
                 transaction_states: request.transactional_ids.iter().map(|id| self.describe(id)).collect(),
                 ..Default::default()
@@ -214,7 +217,7 @@ impl State {
                 true
             }),
             Flavor::Verified => self.owned(id, identity).map(|it| it.partitions.contains(&partition)),
-            Flavor::Unverified => Ok(true),
+            Flavor::Unverified | Flavor::Undescribed => Ok(true),
         };
         match verified {
             Ok(true) => Ok(()),

@@ -3,6 +3,9 @@
 //! A request that got no answer may still arrive. It must not become part of a later transaction, so that transaction gets a
 //! higher epoch. With transactions V2 (KIP-890), each end raises the epoch. With the older protocol, this session asks for
 //! a higher one (KIP-360) after an abort, and after a commit that has left such a request.
+//!
+//! Kafka 2.8 cannot describe a transaction. To learn when its markers are written, this session repeats its last EndTxn request,
+//! which the coordinator refuses until then. It does so only before the next transaction begins.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use super::delivery::Identity;
 use super::markers::{Ending, Markers};
+use super::transactional::is_fencing;
 use crate::admin::answer_of;
 use crate::clock::wire_millis;
 use crate::retry::{Retry, retrying};
@@ -63,6 +67,8 @@ pub(super) struct Session {
     pub(super) transactional_id: Arc<str>,
     pub(super) protocol: Protocol,
     pub(super) markers: Markers,
+    /// Whether the coordinator serves DescribeTransactions.
+    pub(super) is_describable: bool,
     timeout: Duration,
     epoch: Mutex<Epoch>,
 }
@@ -72,6 +78,8 @@ struct Epoch {
     identity: Identity,
     must_abort: bool,
     must_raise: bool,
+    /// The last end, while only a repeated request can tell that it is complete.
+    must_repeat: Option<Ending>,
 }
 
 impl Session {
@@ -84,10 +92,10 @@ impl Session {
         inherited_topics: &[TopicName],
     ) -> Result<Self, Error> {
         let wait = client.options().call_wait_max;
-        let protocol = retrying(wait, || find_protocol(&client, &context, &transactional_id)).await?;
+        let (protocol, is_describable) = retrying(wait, || find_protocol(&client, &context, &transactional_id)).await?;
         let markers = Markers::new(client.clone(), context.clone());
         let take_over = || async {
-            if protocol == Protocol::V2 {
+            if protocol == Protocol::V2 && is_describable {
                 markers.inherit(&transactional_id, inherited_topics).await?;
             }
             init(&client, &context, &transactional_id, timeout, None).await
@@ -97,6 +105,7 @@ impl Session {
             identity,
             must_abort: false,
             must_raise: false,
+            must_repeat: None,
         };
         Ok(Session {
             client,
@@ -104,6 +113,7 @@ impl Session {
             transactional_id,
             protocol,
             markers,
+            is_describable,
             timeout,
             epoch: Mutex::new(epoch),
         })
@@ -160,10 +170,10 @@ impl Session {
 
     /// Returns when the last transaction has its marker in every partition.
     pub(super) async fn await_markers(&self) -> Result<(), Error> {
-        match self.markers.has_unconfirmed() {
-            true => self.identity().await.map(drop),
-            false => self.await_coordinator().await,
+        if self.markers.has_unconfirmed() || !self.is_describable {
+            return self.identity().await.map(drop);
         }
+        self.await_coordinator(None).await
     }
 
     /// Writes any marker that the last transaction lacks, even if its producer is never used again.
@@ -175,7 +185,7 @@ impl Session {
         let (session, mut retry) = (self.clone(), Retry::within(LOST_MARKER_WAIT_MAX));
         runtime.spawn(async move {
             loop {
-                let confirmed = session.confirm_markers(&*session.epoch.lock().await).await;
+                let confirmed = session.confirm_markers(&mut *session.epoch.lock().await).await;
                 if confirmed.is_ok() || !retry.pause().await {
                     return;
                 }
@@ -184,20 +194,26 @@ impl Session {
     }
 
     /// The lock on the epoch keeps the next transaction from beginning meanwhile.
-    async fn confirm_markers(&self, _locked: &Epoch) -> Result<(), Error> {
-        if self.markers.has_unconfirmed() {
-            self.await_coordinator().await?;
+    async fn confirm_markers(&self, epoch: &mut Epoch) -> Result<(), Error> {
+        if epoch.must_repeat.is_some() {
+            self.await_coordinator(Some(epoch)).await?;
+        } else if self.is_describable && self.markers.has_unconfirmed() {
+            self.await_coordinator(None).await?;
         }
         self.markers.confirm().await
     }
 
-    /// Returns when the coordinator has no markers left to write.
-    async fn await_coordinator(&self) -> Result<(), Error> {
+    /// Returns when the coordinator has no markers left to write. With `repeating`, it asks with that epoch's last end.
+    async fn await_coordinator(&self, mut repeating: Option<&mut Epoch>) -> Result<(), Error> {
         let (client, id, mut pause) = (&self.client, &*self.transactional_id, MARKERS_PAUSE_FIRST);
         let (start, waited) = (Instant::now(), client.options().call_wait_max);
         while start.elapsed() < waited {
             sleep(pause).await;
-            if !client.describe_transaction(&self.context, id).await?.is_ending() {
+            let is_ending = match &mut repeating {
+                Some(epoch) => self.repeat_end(epoch).await?,
+                None => client.describe_transaction(&self.context, id).await?.is_ending(),
+            };
+            if !is_ending {
                 return Ok(());
             }
             pause = (pause * 2).min(MARKERS_PAUSE_MAX);
@@ -206,9 +222,35 @@ impl Session {
         Err(Error::Timeout { what, waited })
     }
 
+    /// Returns whether the coordinator still writes the markers of the last transaction.
+    async fn repeat_end(&self, epoch: &mut Epoch) -> Result<bool, Error> {
+        let Some(ending) = epoch.must_repeat else {
+            return Ok(false);
+        };
+
+        // Without an answer, this request could arrive during the next transaction and end it early.
+        let had_to_raise = std::mem::replace(&mut epoch.must_raise, true);
+        let answer = self.end(ending.writer, ending.has_committed).await;
+        if !answer.as_ref().is_err_and(Error::leaves_outcome_open) {
+            epoch.must_raise = had_to_raise;
+        }
+
+        match answer {
+            Err(error) if error.code() == ErrorCode::ConcurrentTransactions => Ok(true),
+            // The id gets another owner only when its transaction is complete.
+            Err(error) if !is_fencing(error.code()) => Err(error),
+            _ => {
+                epoch.must_repeat = None;
+                Ok(false)
+            }
+        }
+    }
+
     fn note_end(&self, epoch: &mut Epoch, next: Identity, has_committed: bool) {
         let writer = std::mem::replace(&mut epoch.identity, next);
-        self.markers.note_end(Ending { writer, has_committed });
+        let ending = Ending { writer, has_committed };
+        epoch.must_repeat = (!self.is_describable && self.protocol != Protocol::V2).then_some(ending);
+        self.markers.note_end(ending);
     }
 
     async fn settle(&self, epoch: &mut Epoch) -> Result<Identity, Error> {
@@ -223,8 +265,13 @@ impl Session {
             }
             epoch.must_abort = false;
         }
-        if self.markers.has_unconfirmed() {
-            retrying(wait, || self.confirm_markers(epoch)).await?;
+        if self.markers.has_unconfirmed() || epoch.must_repeat.is_some() {
+            let mut retry = Retry::within(wait);
+            while let Err(error) = self.confirm_markers(epoch).await {
+                if !error.is_retriable() || !retry.pause().await {
+                    return Err(error);
+                }
+            }
         }
         if epoch.must_raise {
             self.markers.forget_written();
@@ -269,7 +316,12 @@ impl Session {
     }
 }
 
-async fn find_protocol(client: &Client, context: &CallContext, transactional_id: &Arc<str>) -> Result<Protocol, Error> {
+/// Also returns whether the coordinator describes transactions.
+async fn find_protocol(
+    client: &Client,
+    context: &CallContext,
+    transactional_id: &Arc<str>,
+) -> Result<(Protocol, bool), Error> {
     let request = ApiVersionsRequest {
         client_software_name: Text::from("millstream"),
         client_software_version: Text::from(env!("CARGO_PKG_VERSION")),
@@ -281,16 +333,20 @@ async fn find_protocol(client: &Client, context: &CallContext, transactional_id:
     Error::check(response.error_code, None, || {
         "looking up the cluster's features".to_owned()
     })?;
-    let (mut features, mut apis) = (response.finalized_features.iter(), response.api_keys.iter());
-    if features.any(|it| it.name == TRANSACTION_FEATURE && it.max_version_level >= FEATURE_LEVEL_V2) {
-        Ok(Protocol::V2)
-    } else if apis
-        .any(|it| it.api_key == ApiKey::AddPartitionsToTxn.code() && it.max_version >= FIRST_VERIFYING_VERSION)
-    {
-        Ok(Protocol::Verified)
+
+    let serves = |api_key: ApiKey, version: i16| {
+        let mut apis = response.api_keys.iter();
+        apis.any(|api| api.api_key == api_key.code() && api.max_version >= version)
+    };
+    let mut features = response.finalized_features.iter();
+    let protocol = if features.any(|it| it.name == TRANSACTION_FEATURE && it.max_version_level >= FEATURE_LEVEL_V2) {
+        Protocol::V2
+    } else if serves(ApiKey::AddPartitionsToTxn, FIRST_VERIFYING_VERSION) {
+        Protocol::Verified
     } else {
-        Ok(Protocol::Unverified)
-    }
+        Protocol::Unverified
+    };
+    Ok((protocol, serves(ApiKey::DescribeTransactions, 0)))
 }
 
 /// Sends one InitProducerId request. With `current`, it succeeds only for the present owner of the transactional id.

@@ -225,6 +225,12 @@ impl TransactionalProducer {
         Box::pin(async move { self.current.get().session.await_markers().await })
     }
 
+    /// Whether [`Client::describe_transaction`] works for its id. Otherwise only [`Self::await_markers`] tells when a transaction is complete.
+    #[must_use]
+    pub fn is_describable(&self) -> bool {
+        self.current.get().session.is_describable
+    }
+
     /// Aborts the transaction. Writes that are still under way fail, or are aborted with it.
     ///
     /// # Errors
@@ -350,7 +356,7 @@ fn abandoned(reason: &str) -> Error {
 }
 
 /// Whether a coordinator's error says that the producer no longer owns its transactional id.
-fn is_fencing(code: ErrorCode) -> bool {
+pub(super) fn is_fencing(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch | ErrorCode::InvalidProducerIdMapping

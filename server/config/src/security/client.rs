@@ -1,8 +1,8 @@
 //! The security keys of a client's properties file, as Java or librdkafka writes them. Other keys are ignored.
 
 use super::lookup::Lookup;
-use super::sasl::{JAAS, Login};
-use super::{TlsSettings, jaas};
+use super::sasl::{JAAS, Login, Mechanism};
+use super::{TlsSettings, TokenEndpoint, jaas};
 use crate::error::ConfigError;
 use crate::layers::Configs;
 use crate::listeners::SecurityProtocol;
@@ -15,6 +15,8 @@ pub struct ClientSecurity {
     pub has_tls: bool,
     pub tls: TlsSettings,
     pub login: Option<Login>,
+    /// Set for a login with OAUTHBEARER.
+    pub token_endpoint: Option<TokenEndpoint>,
 }
 
 impl ClientSecurity {
@@ -36,23 +38,30 @@ impl ClientSecurity {
             }
             None => SecurityProtocol::Plaintext,
         };
+        let (login, token_endpoint) = protocol.has_sasl().then(|| login(values, &keys)).transpose()?.unzip();
         Ok(ClientSecurity {
             has_tls: protocol.has_tls(),
             tls: TlsSettings::read(&keys)?,
-            login: protocol.has_sasl().then(|| login(values, &keys)).transpose()?,
+            login,
+            token_endpoint: token_endpoint.flatten(),
         })
     }
 }
 
-fn login(values: &Configs, keys: &Lookup<'_>) -> Result<Login, ConfigError> {
+fn login(values: &Configs, keys: &Lookup<'_>) -> Result<(Login, Option<TokenEndpoint>), ConfigError> {
     let name = keys.text("sasl.mechanism").or(keys.text("sasl.mechanisms"));
-    let mechanism = Login::mechanism("sasl.mechanism", name.unwrap_or("GSSAPI"))?;
+    let mechanism = Mechanism::parse("sasl.mechanism", name.unwrap_or("GSSAPI"))?;
     let options = keys.text(JAAS).map(|text| jaas::parse(JAAS, text)).transpose()?;
+    if mechanism == Mechanism::OAuthBearer {
+        let (endpoint, login) = TokenEndpoint::read(keys, &options.unwrap_or_default())?;
+        return Ok((login, Some(endpoint)));
+    }
+
     let login = match &options {
         Some(options) => Login::new(mechanism, options.get("username"), options.get("password")),
         None => Login::new(mechanism, values.get("sasl.username"), values.get("sasl.password")),
     };
-    login.ok_or_else(|| {
+    login.map(|login| (login, None)).ok_or_else(|| {
         ConfigError::plain(format!(
             "SASL needs {JAAS} with username and password, or sasl.username and sasl.password"
         ))

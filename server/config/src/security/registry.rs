@@ -77,7 +77,15 @@ impl ClientSecurity {
         }
 
         let login = match (either(SOURCE), either(BEARER_SOURCE)) {
-            (Some("SASL_INHERIT"), None) => ClientSecurity::read(values)?.login,
+            (Some("SASL_INHERIT"), None) => {
+                let for_brokers = ClientSecurity::read(values)?;
+                if for_brokers.token_endpoint.is_some() {
+                    return Err(ConfigError::plain(format!(
+                        "{SOURCE}=SASL_INHERIT needs a login with PLAIN or SCRAM"
+                    )));
+                }
+                for_brokers.login
+            }
             (Some("USER_INFO") | None, None) => either(USER_INFO).map(basic_login).transpose()?,
             _ => {
                 return Err(ConfigError::plain(format!(
@@ -95,7 +103,12 @@ impl ClientSecurity {
                 has_own_tls || protocol.is_some_and(|name| name.to_ascii_uppercase().contains("SSL"))
             }
         };
-        Ok(ClientSecurity { has_tls, tls, login })
+        Ok(ClientSecurity {
+            has_tls,
+            tls,
+            login,
+            token_endpoint: None,
+        })
     }
 }
 

@@ -93,7 +93,7 @@ pub struct OAuthSettings {
     pub clock_skew: Duration,
 }
 
-/// How a client or a node logs in, with PLAIN or SCRAM.
+/// How a client or a node logs in. With OAUTHBEARER, it has the id and the secret of a client, which only the provider gets.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Login {
     pub mechanism: Mechanism,
@@ -203,10 +203,10 @@ impl Login {
         })
     }
 
-    pub(super) fn mechanism(key: &str, name: &str) -> Result<Mechanism, ConfigError> {
+    fn mechanism(key: &str, name: &str) -> Result<Mechanism, ConfigError> {
         match Mechanism::parse(key, name)? {
             Mechanism::OAuthBearer => Err(ConfigError::plain(format!(
-                "{key} cannot be OAUTHBEARER, because Millstream checks tokens but fetches none; use SCRAM or PLAIN"
+                "{key} cannot be OAUTHBEARER, because nodes check tokens but fetch none; use SCRAM or PLAIN"
             ))),
             mechanism => Ok(mechanism),
         }

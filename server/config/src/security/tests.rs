@@ -171,3 +171,48 @@ fn a_registry_gets_the_password_for_brokers_only_if_the_file_has_nothing_else_or
     let sources = trusted.tls.trust_store.unwrap().sources;
     assert_eq!(sources, [("ssl.ca.location", Source::File("registry".into()))]);
 }
+
+#[test]
+fn client_credentials_may_have_the_keys_of_java_or_of_librdkafka() {
+    const COMMON: &str = "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\n\
+        sasl.oauthbearer.token.endpoint.url=https://provider/token\n";
+    const MODULE: &str =
+        "sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
+    const LIBRDKAFKA: &str = "sasl.oauthbearer.client.id=a\nsasl.oauthbearer.client.secret=hunter2\n\
+        sasl.oauthbearer.scope=s\nsasl.oauthbearer.extensions=pool=p\n";
+    let file = |text: &str| ServerProperties::from_file(&format!("{COMMON}{text}")).unwrap();
+    let read = |text: &str| ClientSecurity::read(file(text).values());
+
+    let expected = read(LIBRDKAFKA).unwrap();
+    assert_eq!(expected.token_endpoint.as_ref().unwrap().extensions["pool"], "p");
+    assert!(!format!("{expected:?}").contains("hunter2"));
+    for java in [
+        format!("{MODULE} clientId=a clientSecret=hunter2 scope=s extension_pool=p;"),
+        format!(
+            "{MODULE} extension_pool=p;\nsasl.oauthbearer.client.credentials.client.id=a\n\
+             sasl.oauthbearer.client.credentials.client.secret=hunter2\nsasl.oauthbearer.scope=s"
+        ),
+    ] {
+        assert_eq!(read(&java).unwrap(), expected);
+    }
+
+    for (line, reason) in [
+        ("sasl.oauthbearer.token.endpoint.url=http://provider/token", "https://"),
+        (
+            "sasl.oauthbearer.token.endpoint.url=https://a:hunter2@provider",
+            "no user name",
+        ),
+        (
+            "sasl.oauthbearer.token.endpoint.url=",
+            "needs sasl.oauthbearer.token.endpoint.url",
+        ),
+        ("sasl.oauthbearer.client.secret=", "clientSecret"),
+        ("sasl.oauthbearer.extensions=auth=hunter2", "NAME=VALUE"),
+        ("sasl.login.callback.handler.class=com.example.Handler", "cannot run"),
+    ] {
+        let error = read(&format!("{LIBRDKAFKA}{line}")).unwrap_err().to_string();
+        assert!(error.contains(reason) && !error.contains("hunter2"), "{error}");
+    }
+    let inherited = file(&format!("{LIBRDKAFKA}basic.auth.credentials.source=SASL_INHERIT"));
+    assert!(ClientSecurity::read_for_registry(inherited.values()).is_err());
+}

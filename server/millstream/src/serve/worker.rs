@@ -45,7 +45,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: WorkerArgs) -> anyhow::Result<()>
     let protection = Arc::new(Protection::load(security, &settings)?);
     if protection.authorizer.has_policy() {
         ensure!(
-            cluster.credentials.to_brokers().login().is_some(),
+            cluster.credentials.to_brokers().sends_password(),
             "a worker checks passwords by logging in to Kafka, so --command-config must name a listener with PLAIN or SCRAM"
         );
         telemetry::hide_quotes();

@@ -84,7 +84,7 @@ impl Brokers {
             let current = &mut broker.current;
             current.address = found.node.address();
             current.load = loads.get(id).copied().unwrap_or_default();
-            current.is_controller = state.quorum.as_ref().is_some_and(|quorum| quorum.leader == *id);
+            current.is_controller = state.controller() == Some(*id);
             current.condition = match current.load.out_of_sync {
                 _ if found.fenced => Condition::Fenced,
                 _ if !state.is_running(*id) => Condition::Unreachable,

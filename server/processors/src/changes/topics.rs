@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::Writer;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
+use crate::topic_limits::{self, ADDED_HEADER_BYTES};
 
 /// Maximum batch size in the modules and deployments topics. It fits a module chunk plus overhead.
 const INTERNAL_MESSAGE_BYTES_MAX: usize = (1 << 20) + (64 << 10);
@@ -38,8 +39,6 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
 const KEPT_STATE_STRIDE: i64 = 16;
 pub(super) const MESSAGE_BYTES_KEY: &str = "max.message.bytes";
 const MESSAGE_BYTES_DEFAULT: i32 = 1_048_588;
-/// Room for the headers of a dead letter, a late record or a repartitioned one.
-const ADDED_HEADER_BYTES: i32 = 64 << 10;
 /// Trimming frees only whole segments, so about this much of each partition stays on disk.
 const REPARTITION_SEGMENT_BYTES: i32 = 16 << 20;
 pub(super) const RETENTION_KEY: &str = "retention.ms";
@@ -436,7 +435,7 @@ pub(super) async fn find_topic(plugins: &Plugins, name: &TopicName) -> Result<Op
 }
 
 pub(super) async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), Error> {
-    match writer.plugins.client.create_topic(writer.context, topic, false).await {
+    match topic_limits::create(&writer.plugins.client, writer.context, topic).await {
         Err(error) if error.code() != ErrorCode::TopicAlreadyExists => Err(error.into()),
         _ => Ok(()),
     }
@@ -444,7 +443,7 @@ pub(super) async fn create(writer: &Writer<'_>, topic: &NewTopic) -> Result<(), 
 
 /// For a topic that must be new. Brokers create one with their defaults for any client that asks for it, and those can lose records.
 pub(super) async fn create_anew(writer: &Writer<'_>, topic: &NewTopic) -> Result<TopicId, Error> {
-    match writer.plugins.client.create_topic(writer.context, topic, false).await {
+    match topic_limits::create(&writer.plugins.client, writer.context, topic).await {
         Ok(created) => Ok(created.id),
         Err(error) if error.code() == ErrorCode::TopicAlreadyExists => {
             let name = &topic.name;

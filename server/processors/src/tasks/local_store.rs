@@ -74,7 +74,8 @@ impl Stores {
         }
     }
 
-    /// Opens a task's store. Creates an empty one if it is missing or belongs to other topics.
+    /// Opens a task's store. Creates an empty one if it is missing or belongs to other topics. In a cluster without topic ids,
+    /// any store may be that of an earlier changelog.
     pub(super) fn open(
         &self,
         name: &ProcessorName,
@@ -82,7 +83,7 @@ impl Stores {
         ids: Ids,
     ) -> Result<LocalStore, StoreError> {
         let store = LocalStore::of(self.section(name, partition)?, ids)?;
-        if store.is_of(ids)? {
+        if !ids.changelog.is_zero() && store.is_of(ids)? {
             return Ok(store);
         }
         drop(store);

@@ -3,7 +3,7 @@
 //! Kafka sends a client no changes, so the worker polls. It reads all topics, because the runtime takes one that its layout
 //! lacks for deleted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use tracing::warn;
 use super::WorkerError;
 use super::placement::{GroupPlacement, MESSAGE_BYTES_KEY, SEGMENT_BYTES_KEY, Topics};
 use crate::changes::check_transactions;
-use crate::reporter;
+use crate::{reporter, topic_limits};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause while a worker starts.
@@ -113,18 +113,19 @@ async fn check_brokers(client: &Client, brokers: &[Node], checked: &mut BTreeSet
 /// Keeps the placement's topics current.
 pub(super) async fn follow_topics(client: &Client, placement: &GroupPlacement) -> Infallible {
     let (mut requests, mut settings_read_at) = (placement.requested.subscribe(), Instant::now());
+    let mut repairs = Repairs::default();
     loop {
         let (request, start) = (*requests.borrow_and_update(), Instant::now());
         let is_requested = request > *placement.refreshed.borrow();
         let reads_all_settings = is_requested || settings_read_at.elapsed() > SETTINGS_INTERVAL;
-        let mut outcome = read_topics(client, placement, reads_all_settings).await;
+        let mut outcome = read_topics(client, placement, &repairs, reads_all_settings).await;
         let pause = (start.elapsed() * PAUSE_FACTOR).clamp(POLL_INTERVAL, SETTINGS_INTERVAL);
         if outcome.is_ok() {
             placement.refreshed.send_replace(request);
             if reads_all_settings {
                 settings_read_at = start;
             }
-            outcome = prepare(client, placement).await;
+            outcome = prepare(client, placement, &mut repairs).await;
         }
         let pause = match outcome {
             Ok(()) if placement.state().is_prepared => pause,
@@ -142,14 +143,19 @@ pub(super) async fn follow_topics(client: &Client, placement: &GroupPlacement) -
     }
 }
 
-async fn read_topics(client: &Client, placement: &GroupPlacement, reads_all_settings: bool) -> Result<(), Error> {
+async fn read_topics(
+    client: &Client,
+    placement: &GroupPlacement,
+    repairs: &Repairs,
+    reads_all_settings: bool,
+) -> Result<(), Error> {
     let (context, known) = (CallContext::node(), placement.state().topics);
     let (mut topics, mut unread) = (Topics::default(), Vec::new());
     for topic in client.list_topics(&context).await? {
         let name = topic.name.to_string();
         let is_same = known.by_name.get(&name).is_some_and(|it| it.id == topic.id);
         // A repair of an internal topic must show in the next round.
-        let is_kept = is_same && !reads_all_settings && !needs_repair(&known, &name);
+        let is_kept = is_same && !reads_all_settings && !repairs.is_needed(&known, &name);
         match known.settings.get(&name).filter(|_| is_kept) {
             Some(settings) => drop(topics.settings.insert(name.clone(), settings.clone())),
             None => unread.push(topic.name.clone()),
@@ -166,8 +172,8 @@ async fn read_topics(client: &Client, placement: &GroupPlacement, reads_all_sett
 }
 
 /// Creates and repairs the internal topics. Once the layout has them all and transactions work, the worker is prepared.
-async fn prepare(client: &Client, placement: &GroupPlacement) -> Result<(), Error> {
-    let (context, state) = (CallContext::node(), placement.state());
+async fn prepare(client: &Client, placement: &GroupPlacement, repairs: &mut Repairs) -> Result<(), Error> {
+    let state = placement.state();
     // Only the membership shows that the topic of the offsets exists, and that the worker's id is its own.
     if !state.is_member() {
         return Ok(());
@@ -175,17 +181,12 @@ async fn prepare(client: &Client, placement: &GroupPlacement) -> Result<(), Erro
     let mut is_complete = true;
     for (name, settings) in INTERNAL_TOPICS {
         let topic = TopicName::new(name).expect("internal topic names are valid");
-        let settings = settings.iter().map(|(key, value)| (key.to_string(), value.to_string()));
-        let settings: BTreeMap<String, String> = settings.gather();
         if !state.topics.by_name.contains_key(name) {
             is_complete = false;
             create(client, topic, settings).await?;
-        } else if needs_repair(&state.topics, name) {
+        } else if repairs.is_needed(&state.topics, name) {
             is_complete = false;
-            warn!(topic = name, "restoring the settings of an internal topic");
-            let changes = Vec::from_iter(settings.into_iter().map(|(key, value)| ConfigChange::Set(key, value)));
-            let resource = ConfigResource::Topic(topic);
-            client.alter_configs(&context, &resource, &changes, false).await?;
+            repairs.make(client, &state.topics, topic, settings).await?;
         }
     }
     if is_complete && !state.is_prepared {
@@ -196,18 +197,64 @@ async fn prepare(client: &Client, placement: &GroupPlacement) -> Result<(), Erro
 }
 
 /// Kafka creates a topic with its defaults when any client asks for it. Retention would then delete the deployments.
-fn needs_repair(topics: &Topics, name: &str) -> bool {
-    let internal = INTERNAL_TOPICS.into_iter().filter(|(internal, _)| *internal == name);
-    let mut wanted = internal.flat_map(|(_, settings)| settings);
-    wanted.any(|&(key, wanted)| match (key, topics.setting(name, key)) {
-        (POLICY_KEY, Some(found)) => found != wanted,
-        (MESSAGE_BYTES_KEY, Some(found)) => found.parse::<u32>().ok() < wanted.parse::<u32>().ok(),
-        _ => false,
-    })
+#[derive(Default)]
+struct Repairs {
+    /// The topics whose batches the cluster does not allow to be larger.
+    at_limit: BTreeSet<String>,
+}
+
+impl Repairs {
+    fn is_needed(&self, topics: &Topics, name: &str) -> bool {
+        let internal = INTERNAL_TOPICS.into_iter().filter(|(internal, _)| *internal == name);
+        let mut wanted = internal.flat_map(|(_, settings)| settings);
+        wanted.any(|&(key, wanted)| match (key, topics.setting(name, key)) {
+            (POLICY_KEY, Some(found)) => found != wanted,
+            (MESSAGE_BYTES_KEY, Some(found)) => {
+                found.parse::<u32>().ok() < wanted.parse::<u32>().ok() && !self.at_limit.contains(name)
+            }
+            _ => false,
+        })
+    }
+
+    /// Each key has its own request, because a cluster may refuse some. Only the cleanup policy is essential.
+    async fn make(
+        &mut self,
+        client: &Client,
+        topics: &Topics,
+        name: TopicName,
+        settings: Settings,
+    ) -> Result<(), Error> {
+        warn!(topic = %name, "restoring the settings of an internal topic");
+        let resource = ConfigResource::Topic(name.clone());
+
+        for &(key, value) in settings {
+            if topics.setting(name.as_str(), key) == Some(value) {
+                continue;
+            }
+            let change = [ConfigChange::Set(key.to_owned(), value.to_owned())];
+            match client
+                .alter_configs(&CallContext::node(), &resource, &change, false)
+                .await
+            {
+                Err(Error::Refused { code, message, .. }) if key == POLICY_KEY && !code.is_retriable() => {
+                    let what = format!("topic {name} needs {key}={value}, but the cluster refuses that change");
+                    return Err(Error::Refused { what, code, message });
+                }
+                Err(error) if topic_limits::is_limit(&error) || error.code() == ErrorCode::TopicAuthorizationFailed => {
+                    warn!(topic = %name, key, value, %error, "the cluster refuses a setting; keeping the current one");
+                    if key == MESSAGE_BYTES_KEY {
+                        self.at_limit.insert(name.to_string());
+                    }
+                }
+                changed => changed?,
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The topic gets as many replicas as Kafka gives its own offsets. The cluster's default is often 1.
-async fn create(client: &Client, name: TopicName, configs: BTreeMap<String, String>) -> Result<(), Error> {
+async fn create(client: &Client, name: TopicName, settings: Settings) -> Result<(), Error> {
     let context = CallContext::node();
     let offsets = TopicName::new(OFFSETS_TOPIC).expect("internal topic names are valid");
     let replicas = match client.describe_topic(&context, &offsets).await {
@@ -220,10 +267,13 @@ async fn create(client: &Client, name: TopicName, configs: BTreeMap<String, Stri
     let topic = NewTopic {
         partitions: Some(1),
         replication_factor: replicas.and_then(|count| u16::try_from(count).ok()),
-        configs,
+        configs: settings
+            .iter()
+            .map(|(key, value)| (key.to_string(), value.to_string()))
+            .gather(),
         ..NewTopic::named(name)
     };
-    match client.create_topic(&context, &topic, false).await {
+    match topic_limits::create(client, &context, &topic).await {
         Err(error) if error.code() != ErrorCode::TopicAlreadyExists => Err(error),
         _ => Ok(()),
     }

@@ -457,3 +457,4 @@ async fn an_encoded_batch_stays_out_of_a_recreated_topic() {
 }
 
 mod lost_markers;
+mod repeated_ends;

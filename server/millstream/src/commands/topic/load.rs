@@ -121,21 +121,25 @@ impl Load {
     }
 
     async fn create_topic(&self) -> anyhow::Result<()> {
+        const FUTURE_KEY: &str = "message.timestamp.after.max.ms";
+
         let args = &self.args;
         let partitions = args.partitions.unwrap_or(self.checked.partitions);
 
         let mut configs = args.new_topic_configs();
         if self.checked.latest.is_some_and(|latest| latest > now()) {
-            configs
-                .entry("message.timestamp.after.max.ms".to_owned())
-                .or_insert(i64::MAX.to_string());
+            configs.entry(FUTURE_KEY.to_owned()).or_insert(i64::MAX.to_string());
         }
+
+        // An older or a hosted cluster may refuse these. No record is lost without them.
+        let mut optional = vec!["segment.ms", FUTURE_KEY];
+        optional.retain(|key| configs.contains_key(*key) && args.configs.iter().all(|(given, _)| given != key));
 
         let definition = json!({"name": args.topic.as_str(), "partitions": partitions, "replication_factor": args.replicas, "configs": configs});
         if self
             .sender
             .api
-            .create(definition)
+            .create(definition, optional)
             .await
             .with_context(|| format!("cannot create topic {}", args.topic))?
         {

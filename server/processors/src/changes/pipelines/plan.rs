@@ -24,6 +24,7 @@ use crate::changes::topics::{check_deletion_enabled, find_topic};
 use crate::error::{Error, Refusal, blocking};
 use crate::owner;
 use crate::plugins::Plugins;
+use crate::topic_limits;
 
 /// The limit for a pipeline's record, and for its stages together. One batch holds a new record with the earlier stages.
 const RECORDS_BYTES_MAX: usize = 500 << 10;
@@ -114,8 +115,9 @@ impl<'a> Planner<'a> {
         if !change.stages.is_empty() {
             self.check_stages(&candidate).await?;
         }
-        for topic in &change.plan.create_topics {
+        for topic in &mut change.plan.create_topics {
             if !shapes.has(&topic.name) {
+                *topic = topic_limits::fit(&plugins.client, &plugins.context, topic).await?;
                 self.plan_topic(&plugins.context, topic).await?;
             }
         }

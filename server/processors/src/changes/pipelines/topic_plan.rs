@@ -17,6 +17,7 @@ use crate::changes::topics::{
     find_topic, has_long_segments, output_configs, repartition_configs,
 };
 use crate::error::{Error, Refusal};
+use crate::topic_limits;
 
 /// A topic as it is, or as it will be once the earlier parts of a file are applied.
 #[derive(Clone)]
@@ -139,8 +140,16 @@ impl Planner<'_> {
                 continue;
             }
 
-            for (key, value) in output_configs(0, may_write_history(candidate, &input)) {
-                topic.configs.entry(key).or_insert(value);
+            let mut added = NewTopic {
+                partitions: Some(topic.partitions),
+                replication_factor: topic.replication_factor,
+                configs: output_configs(0, may_write_history(candidate, &input)),
+                ..NewTopic::named(topic.name.clone())
+            };
+            added.configs.retain(|key, _| !topic.configs.contains_key(key));
+            let added = topic_limits::fit(&self.plugins.client, &self.plugins.context, &added).await?;
+            for (key, value) in added.configs {
+                topic.configs.insert(key, value);
             }
             if let Some(shape) = self.planned_topics.get_mut(&topic.name) {
                 shape.configs.extend(topic.configs.clone());

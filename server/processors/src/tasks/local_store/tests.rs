@@ -137,6 +137,21 @@ fn uncommitted_changes_are_not_on_disk() {
 }
 
 #[test]
+fn a_store_is_wiped_in_a_cluster_without_topic_ids() {
+    let folder = tempfile::tempdir().unwrap();
+    let stores = stores(&folder);
+    let open = || stores.open(&name("p"), PartitionIndex::new(0), ids(0)).unwrap();
+
+    let mut store = open();
+    store.apply(&[put(&pane(b"a"), b"1")]).unwrap();
+    store.committed(Offset::new(3)).unwrap();
+    drop(store);
+
+    let store = open();
+    assert_eq!((store.end(), everything(&store)), (None, vec![]));
+}
+
+#[test]
 fn a_store_of_other_topics_is_wiped() {
     let folder = tempfile::tempdir().unwrap();
     let stores = stores(&folder);
