@@ -5,6 +5,7 @@ The default scenario has every seventh flight, and the extended ones have all 20
 
 import contextlib
 
+from other_clusters import hosted_kafka, redpanda_versions
 from steps.pipelines import Pipelines, Ten
 from steps.scenario import extended_scenario, scenario
 from workers import apache_kafka, expect_members, start_workers
@@ -120,3 +121,55 @@ def workers_beside_kafka_are_killed_added_and_frozen(cluster, _admin):
             expect_members(cluster)
             ten.write()
         ten.check()
+
+
+def with_a_kill_beside(cluster, kafka):
+    """A third of the input is a backlog. One of two workers dies while the rest arrives."""
+    first, _ = start_workers(cluster, kafka)
+    ten = Ten(Pipelines(cluster.directory, kafka.bootstrap, lambda: cluster.workers[0]), flights_one_in=1, parts=6)
+    ten.write(2)
+    ten.apply()
+
+    ten.write()
+    ten.write()
+    first.kill()
+    ten.write()
+    expect_members(cluster)
+    ten.write()
+    ten.check()
+
+
+@extended_scenario
+def beside_kafka_2_8(cluster, _admin):
+    with apache_kafka(cluster, KAFKA_VERSION="2.8.2") as kafka:
+        with_a_kill_beside(cluster, kafka)
+
+
+@extended_scenario
+def beside_kafka_3_3(cluster, _admin):
+    with apache_kafka(cluster, KAFKA_VERSION="3.3.2") as kafka:
+        with_a_kill_beside(cluster, kafka)
+
+
+@extended_scenario
+def beside_kafka_3_9(cluster, _admin):
+    with apache_kafka(cluster, KAFKA_VERSION="3.9.1") as kafka:
+        with_a_kill_beside(cluster, kafka)
+
+
+@extended_scenario
+def beside_kafka_4_4(cluster, _admin):
+    with apache_kafka(cluster) as kafka:
+        with_a_kill_beside(cluster, kafka)
+
+
+@extended_scenario
+def beside_kafka_with_a_hosted_services_limits(cluster, _admin):
+    with hosted_kafka(cluster) as kafka:
+        with_a_kill_beside(cluster, kafka)
+
+
+@extended_scenario
+def beside_kafka_with_redpandas_api_versions(cluster, _admin):
+    with redpanda_versions(cluster, apache_kafka) as kafka:
+        with_a_kill_beside(cluster, kafka)

@@ -55,10 +55,10 @@ pipelines:
 
 
 @contextlib.contextmanager
-def apache_kafka(cluster, settings=None):
+def apache_kafka(cluster, settings=None, **environment):
     # The broker is short-lived, so the optimizing compiler would only cost CPU time.
     os.environ.setdefault("KAFKA_OPTS", "-XX:TieredStopAtLevel=1")
-    kafka = harness.Kafka(cluster.directory / "kafka", KAFKA_SETTINGS | (settings or {}))
+    kafka = harness.Kafka(cluster.directory / "kafka", KAFKA_SETTINGS | (settings or {}), environment)
     try:
         yield kafka.start()
     finally:

@@ -1,4 +1,4 @@
-"""An identity provider for tests. It signs tokens, and serves the code flow of OpenID Connect on loopback."""
+"""An identity provider for tests. It signs tokens, and serves the code flow of OpenID Connect and client credentials on loopback."""
 
 import base64
 import hashlib
@@ -57,6 +57,8 @@ class Provider(http.server.ThreadingHTTPServer):
         self.listed_methods, self.method = ["client_secret_basic"], "client_secret_basic"
         # The path of the keys, and the paths that redirect to others.
         self.keys_path, self.redirects = "/keys", {}
+        # The tokens that clients have got for their own credentials, and how long the next ones last.
+        self.access_tokens, self.token_seconds = [], 3600
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def settings(self):
@@ -83,6 +85,11 @@ class Provider(http.server.ThreadingHTTPServer):
             method, client = "client_secret_basic", [urllib.parse.unquote_plus(part) for part in pair.split(":")]
         if (method, client) != (self.method, [CLIENT_ID, CLIENT_SECRET]):
             return {"error": "invalid_client"}
+        if form.get("grant_type") == "client_credentials":
+            now = int(time.time())
+            claims = {"iss": self.url, "iat": now, "exp": now + self.token_seconds, "scope": form["scope"]}
+            self.access_tokens.append(self.issuer.token("ada", **claims))
+            return {"token_type": "Bearer", "access_token": self.access_tokens[-1], "expires_in": self.token_seconds}
         user, query = self.grants.pop(form["code"], (None, {}))
         challenge = in_base64(hashlib.sha256(form["code_verifier"].encode()).digest())
         if (challenge, form["redirect_uri"]) != (query.get("code_challenge"), query.get("redirect_uri")):

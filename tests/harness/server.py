@@ -228,14 +228,14 @@ class Millstream:
 
 
 class Kafka:
-    """The peer: Apache Kafka 4.4.0, one node."""
+    """The peer: Apache Kafka 4.4.0, one node. `environment` has variables for its script, such as KAFKA_VERSION."""
 
     name = "kafka"
     http = None
     slow_sync_ms = 0
 
-    def __init__(self, directory, settings=None):
-        self.directory = pathlib.Path(directory)
+    def __init__(self, directory, settings=None, environment=None):
+        self.directory, self.environment = pathlib.Path(directory), environment or {}
         self.log_directory = self.directory / "data"
         self.log_file = self.directory / "server.log"
         self.settings = {**TEST_SETTINGS, **(settings or {})}
@@ -247,7 +247,7 @@ class Kafka:
     def start(self):
         settings = [f"{key}={value}" for key, value in self.settings.items()]
         command = [self.script, "start", str(self.port), str(self.directory), *settings]
-        subprocess.run(command, check=True, env=environment_of(self))
+        subprocess.run(command, check=True, env=environment_of(self) | self.environment)
         check_slow_sync(self)
         return self
 

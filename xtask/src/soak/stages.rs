@@ -75,7 +75,12 @@ const LONG: &[Stage] = &[
     Stage::new("demo", HOUR, &["tests/acceptance/demo.py"]),
     Stage::new("browser", HOUR, &["tests/run", "browser"]),
     Stage::new("secured-operations", 900, &["tests/cluster/run", "secured_operations"]),
-    Stage::new("workers", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "workers"]),
+    Stage::new("workers", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&[
+        "--jobs",
+        "1",
+        "workers",
+        "other_clusters",
+    ]),
     Stage::new("pipelines", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "pipeline_results"]),
     Stage::new("memory", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "memory"]),
     Stage::new("cluster", 4 * HOUR, &["tests/cluster/run"]).with_defaults(&["--all", "--kafka-tools"]),
