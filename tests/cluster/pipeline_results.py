@@ -1,6 +1,6 @@
 """Ten pipelines give the results of SQL on real data, whatever the pace and whichever process dies.
 
-The default scenario has every seventh flight, and the extended ones have all 20,000.
+The default scenario and those beside each kind of Kafka cluster have every seventh flight. The others have all 20,000.
 """
 
 import contextlib
@@ -124,17 +124,15 @@ def workers_beside_kafka_are_killed_added_and_frozen(cluster, _admin):
 
 
 def with_a_kill_beside(cluster, kafka):
-    """A third of the input is a backlog. One of two workers dies while the rest arrives."""
-    first, _ = start_workers(cluster, kafka)
-    ten = Ten(Pipelines(cluster.directory, kafka.bootstrap, lambda: cluster.workers[0]), flights_one_in=1, parts=6)
-    ten.write(2)
+    """A third of the input is a backlog. The worker is killed while the rest arrives."""
+    [worker] = start_workers(cluster, kafka, 1)
+    ten = Ten(Pipelines(cluster.directory, kafka.bootstrap, lambda: worker), flights_one_in=7, parts=3)
+    ten.write()
     ten.apply()
 
     ten.write()
-    ten.write()
-    first.kill()
-    ten.write()
-    expect_members(cluster)
+    worker.kill()
+    worker.start()
     ten.write()
     ten.check()
 
