@@ -168,7 +168,7 @@ def a_worker_keeps_within_a_hosted_services_limits_and_api_versions(cluster, _ad
 
         file = cluster.directory / "rows.csv"
         file.write_text("name\nada\n")
-        contains(pipelines.command("topic", "load", "rows", file, "--config", "retention.ms=86400000"), "rows created")
+        contains(pipelines.command("topic", "load", "rows", file), "rows created", "default for segment.ms and retention.bytes")
 
 
 @extended_scenario

@@ -131,8 +131,8 @@ impl Load {
             configs.entry(FUTURE_KEY.to_owned()).or_insert(i64::MAX.to_string());
         }
 
-        // An older or a hosted cluster may refuse these. No record is lost without them.
-        let mut optional = vec!["segment.ms", FUTURE_KEY];
+        // An older or a hosted cluster may refuse these. Their defaults rarely matter, and a warning names them.
+        let mut optional = vec!["segment.ms", "retention.bytes", FUTURE_KEY];
         optional.retain(|key| configs.contains_key(*key) && args.configs.iter().all(|(given, _)| given != key));
 
         let definition = json!({"name": args.topic.as_str(), "partitions": partitions, "replication_factor": args.replicas, "configs": configs});
