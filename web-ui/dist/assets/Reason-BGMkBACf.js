@@ -1,1 +1,0 @@
-import{en as e,qn as t}from"./shared-9i8bKonj.js";import{o as n,p as r}from"./index-DkmL4C7a.js";function i({text:i}){let[a]=t();return e(r(n(i),a))}export{i as t};
