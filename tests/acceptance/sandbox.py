@@ -88,7 +88,7 @@ class Soak:
         self.api = wait_for_http(server)
         self.module = deployments.upload(self.api, processing.PLUGINS / "evil.wasm")
         source = (processing.ROOT / "plugins/evil/evil.js").read_bytes()
-        self.script = self.api.call("POST", "/api/v1/modules", source, content_type="text/javascript")[1]["digest"]
+        self.script = self.api.call("POST", "/api/v1/modules", source, content_type="text/javascript")[1]["sha256"]
         # A thread would measure its waits for this interpreter's lock.
         self.producer = concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("spawn"))
         self.deploy("healthy", {})
