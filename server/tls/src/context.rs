@@ -9,7 +9,7 @@ use config::security::{ClientAuth, TlsSettings};
 use model::Timestamp;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
@@ -244,7 +244,7 @@ impl Loaded {
         let validities = certificates.map(|certificate| Validity::of(&certificate));
         Ok(Loaded {
             validity: validities.min_by_key(|validity| validity.end),
-            authority_validity: trust.authority_validity(chain),
+            authority_validity: authority_validity(&trust, chain),
             identity: own.map(|own| Identity {
                 own,
                 trust,
@@ -257,6 +257,17 @@ impl Loaded {
             server,
         })
     }
+}
+
+/// The validity of the authority above `chain` that expires first. Other trusted authorities do not count, because a bundle often has
+/// expired ones that nothing uses.
+fn authority_validity(trust: &Trust, chain: &[CertificateDer<'_>]) -> Option<Validity> {
+    let (leaf, intermediates) = chain.split_first()?;
+    let path = trust.path(leaf, intermediates);
+    path.iter()
+        .skip(1)
+        .map(Validity::of)
+        .min_by_key(|validity| validity.end)
 }
 
 /// `names` are those of Java. rustls writes `TLS13_` where Java writes `TLS_`.

@@ -17,7 +17,6 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use x509_parser::asn1_rs::Any;
 use x509_parser::prelude::{FromDer, GeneralName, ParsedExtension, SubjectPublicKeyInfo, X509Certificate, X509Version};
 
-use crate::Validity;
 use crate::unsupported::Unsupported;
 
 /// The most intermediate certificates that may come with a version 1 certificate.
@@ -72,17 +71,6 @@ impl Trust {
         })
     }
 
-    /// The validity of the authority above `chain` that expires first. Other trusted authorities do not count, because a bundle often has
-    /// expired ones that nothing uses.
-    pub(crate) fn authority_validity(&self, chain: &[CertificateDer<'_>]) -> Option<Validity> {
-        let (leaf, intermediates) = chain.split_first()?;
-        let path = self.path(leaf, intermediates);
-        path.iter()
-            .skip(1)
-            .map(Validity::of)
-            .min_by_key(|validity| validity.end)
-    }
-
     pub(crate) fn check_host(&self, leaf: &CertificateDer<'_>, host: &ServerName<'_>) -> Result<(), Error> {
         if self.checks_host_name && !has_as_common_name(&parse(leaf)?, host) {
             let parsed = ParsedCertificate::try_from(leaf).map_err(|_| CertificateError::NotValidForName)?;
@@ -118,7 +106,7 @@ impl Trust {
     /// `leaf` and its likely issuers, by their names and key identifiers. It checks no signature, so it serves only for reports.
     ///
     /// While an authority is renewed, a store has both of its certificates. The one that lasts longer counts.
-    fn path<'a>(
+    pub(crate) fn path<'a>(
         &'a self,
         leaf: &'a CertificateDer<'_>,
         intermediates: &'a [CertificateDer<'_>],

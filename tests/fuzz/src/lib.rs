@@ -8,7 +8,13 @@ mod subject;
 #[allow(dead_code, reason = "the fuzzer calls only the parsers")]
 #[path = "../../../server/tls/src/trust.rs"]
 mod trust;
+#[allow(dead_code, reason = "the fuzzer calls only the parsers")]
+#[path = "../../../server/tls/src/unsupported.rs"]
+mod unsupported;
 mod values;
+
+// `unsupported` derives its error with it.
+extern crate thiserror as _;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
