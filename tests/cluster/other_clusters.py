@@ -266,7 +266,7 @@ def commands_log_in_with_client_credentials_and_renew_their_tokens(cluster, _adm
     commands.run("topic create letters --partitions 1")
     equal(1, len(provider.access_tokens), "the number of tokens for one command")
 
-    provider.token_seconds = 3
+    provider.token_seconds = 5
     reading = [*commands.start, "topic", "consume", "letters", "--from-beginning", "--count", "1"]
     with subprocess.Popen(reading, stdout=subprocess.PIPE, text=True, preexec_fn=harness._die_with_parent) as reader:
         try:
