@@ -40,8 +40,9 @@ const FAULTS = {
   shout() {
     log("error", "x".repeat(4 * MIB));
   },
+  // With longer values, the call would run out of time before the log is full.
   fields() {
-    const fields = Array.from({ length: 100 }, (_, number) => [`field-${number}`, "x".repeat(10_000)]);
+    const fields = Array.from({ length: 100 }, (_, number) => [`field-${number}`, "x".repeat(1_000)]);
     for (let line = 0; line < 20; line++) console.warn("many fields", Object.fromEntries(fields));
   },
   series() {
