@@ -33,7 +33,8 @@ RATIO_MAX = 2
 # The allocator keeps some freed memory.
 GROWTH_MIB_MAX = 48
 MEMORY_WAIT_SECONDS = 20
-EVIDENCE_WAIT_SECONDS = 20
+# The status moves after a step, which may have 64 traps. A script takes half a second to run out of memory.
+EVIDENCE_WAIT_SECONDS = 60
 PRODUCE_PAUSE_SECONDS = 0.001
 TRIGGER_PAUSE_SECONDS = 0.1
 WINDOW = {"type": "tumbling", "size_ms": deployments.DAY, "grace_ms": 0}
