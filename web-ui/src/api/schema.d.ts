@@ -163,6 +163,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/cluster/memory": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Show what each broker uses its memory for */
+        get: operations["describe_cluster_memory"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/cluster/moves": {
         parameters: {
             query?: never;
@@ -2720,7 +2737,7 @@ export interface components {
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
              *     `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
-             *     `processor_fault` or `worker_disconnected`.
+             *     `ignored_remote_storage`, `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -2752,6 +2769,12 @@ export interface components {
             rate_out: components["schemas"]["Points"];
             rate_out_week_ago: components["schemas"]["Points"];
             size_bytes: components["schemas"]["Points"];
+        };
+        /** @description The memory of the live brokers. On a worker, that of the workers. */
+        ClusterMemory: {
+            /** @description The nodes that did not answer over HTTP within 2 seconds, or that have no memory budget. */
+            missing_nodes: number[];
+            nodes: components["schemas"]["NodeMemory"][];
         };
         /** @description The nodes of the cluster, its controller quorum and its faults. */
         ClusterStatus: {
@@ -3617,6 +3640,22 @@ export interface components {
              * @description The next version or -1. In the mode `IMPORT`, any version.
              */
             version?: number | null;
+        };
+        /** @description The memory of one node. */
+        NodeMemory: {
+            /**
+             * Format: int64
+             * @description `millstream.memory.bytes`, or its default.
+             */
+            budget_bytes: number;
+            /** Format: int32 */
+            id: number;
+            purposes: components["schemas"]["PurposeMemory"][];
+            /**
+             * Format: int64
+             * @description The resident memory of the process. Null except on Linux.
+             */
+            resident_bytes: number | null;
         };
         /** @description A node of the cluster. */
         NodeStatus: {
@@ -4811,6 +4850,18 @@ export interface components {
             partition?: number | null;
             /** Format: int64 */
             timestamp?: number | null;
+        };
+        /** @description The part of a budget that is used for one purpose. */
+        PurposeMemory: {
+            /** @description Such as `kafka_responses` or `lookup_tables`. */
+            name: string;
+            /**
+             * Format: int64
+             * @description How often work has waited for this memory, was refused it or had to give it back, since the node started.
+             */
+            shortages: number;
+            /** Format: int64 */
+            used_bytes: number;
         };
         /** @description A share group and its backlog in the topics that the caller may describe. A figure is null if it is unknown. */
         Queue: {
@@ -6329,6 +6380,35 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ClusterHealth"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_cluster_memory: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The use by purpose */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterMemory"];
                 };
             };
             /** @description The request failed */
