@@ -83,8 +83,9 @@ impl LatestRecords {
         let uncommitted = reader.with_isolation(Isolation::ReadUncommitted);
         let (ends, epochs) = uncommitted.locate(&selected.online, OffsetSpec::Latest).await?;
         let hashes = Vec::from_iter(keys.iter().map(|key| KeyHash(self.hasher.hash_one(&key.bytes))));
-        // Without a topic id, an index from an earlier lookup may be that of a deleted topic.
-        let unshared = selected.topic_id.is_zero().then(|| LatestRecords {
+        // A worker's cluster may have no topic ids. An index from an earlier lookup may then be that of a deleted topic.
+        let lacks_id = selected.topic_id.is_zero() && reader.client().local_id().is_none();
+        let unshared = lacks_id.then(|| LatestRecords {
             hasher: self.hasher.clone(),
             ..LatestRecords::new(self.keys_max)
         });

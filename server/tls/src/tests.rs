@@ -61,7 +61,7 @@ async fn both_sides_check_the_issuer_and_the_time_and_the_client_checks_the_host
             (issue(&ours, "ada", 0), &ours, "node", "not valid for name"),
             (issue(&ours, "ada", 0), &other, "localhost", "UnknownIssuer"),
             (issue(&other, "ada", 0), &ours, "localhost", "UnknownIssuer"),
-            (issue(&ours, "ada", 731), &ours, "localhost", "Expired"),
+            (issue(&ours, "ada", 731), &ours, "localhost", "certificate expired"),
         ] {
             let client = TlsSettings {
                 has_tls_13,

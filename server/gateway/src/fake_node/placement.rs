@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use plugin::deployment::ProcessorName;
 use plugin::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 use plugin::report::TASKS_TOPIC;
 
@@ -63,6 +64,13 @@ impl Layout for Topics {
             replicas: vec![OTHER],
             is_moving: false,
         })
+    }
+
+    /// There are none until the other node has joined.
+    fn tasks(&self, _: &ProcessorName, input: &str) -> Vec<(PartitionIndex, PartitionLayout)> {
+        let mut tasks = self.partitions(input);
+        tasks.retain(|(_, partition)| partition.leader.is_some());
+        tasks
     }
 
     fn limits(&self, _: &str) -> TopicLimits {

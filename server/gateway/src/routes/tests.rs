@@ -564,6 +564,7 @@ async fn probes_are_answered_when_all_connections_are_in_use() {
         ..Limits::default()
     };
     let server = TestServer::open(limits).await;
+    server.readiness.send_replace(Readiness::Ready);
     let _stream = server.stream("one/records", "").await;
 
     for path in ["/health/live", "/health/ready", "/metrics"] {

@@ -58,7 +58,7 @@ fn a_schema_beyond_a_limit_is_refused() {
             refusal("JSON", json!({"properties": {"a": {"$ref": "file:///etc/hostname"}}})),
             "never fetched",
         ),
-        (refusal("JSON", json!({"pattern": "(a+)\\1"})), "backreferences"),
+        (refusal("JSON", json!({"pattern": "((?=.*a).)*"})), "takes too long"),
         (
             refusal("JSON", json!({"pattern": "((a{1000}){1000}){1000}"})),
             "InvalidSchema",
