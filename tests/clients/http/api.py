@@ -12,6 +12,8 @@ import server
 
 JSON = {"content-type": "application/json"}
 TIMEOUT = 40
+# A node's first script compiles the interpreter, which can take a minute on a busy machine.
+RESPONSE_TIMEOUT = 120
 # The configuration of a topic whose records have old timestamps.
 KEEPS = {"retention.ms": -1}
 CASES = []
@@ -113,7 +115,7 @@ class Connection(http.client.HTTPConnection):
 
 
 def connection():
-    return Connection(urlsplit(base()).netloc, timeout=TIMEOUT)
+    return Connection(urlsplit(base()).netloc, timeout=RESPONSE_TIMEOUT)
 
 
 def call(method, path, body=None, headers=None, ok=None):
