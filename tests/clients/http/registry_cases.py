@@ -287,7 +287,7 @@ def schemas_beyond_the_limits_are_refused():
         register(unique(), nested(20 if kind == "PROTOBUF" else 90)[kind], kind)
         for depth in (101, 20_000):
             fails(42201, "POST", versions(unique()), candidate(nested(depth)[kind], kind))
-    for schema in ({"$ref": "#"}, {"allOf": [{"$ref": "#"}]}, {"pattern": r"(a+)\1"}):
+    for schema in ({"$ref": "#"}, {"allOf": [{"$ref": "#"}]}, {"pattern": "((?=.*a).)*"}):
         fails(42201, "POST", versions(unique()), candidate(schema, "JSON"))
     subject = unique()
     for version in (1, 2):
