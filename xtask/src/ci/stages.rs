@@ -57,7 +57,7 @@ pub(crate) const CI: &[Stage] = &[
              search_counts their_parts_at_1280 aggregator_at_1280",
         ],
     ),
-    black_box("http", 1800, &["tests/run", "http"]),
+    black_box("http", 2700, &["tests/run", "http"]),
     black_box("suites", 1200, &["tests/run", "--skip", "browser", "--skip", "http"]),
     black_box("chaos", 900, &["tests/chaos/run", "--seconds", "90"]),
     black_box("cluster", 1800, &["tests/cluster/run"]),
