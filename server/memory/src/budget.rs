@@ -36,9 +36,14 @@ struct Ledger {
     shortages: AtomicU64,
     /// Keeps those who wait in order. Only its holder waits for `released`.
     line: Mutex<()>,
+    /// How many are in the line. Trying its lock would not tell, because others who try it hold it for a moment.
+    waiting: AtomicUsize,
     released: Notify,
     overdraft: Mutex<()>,
 }
+
+/// Counts as waiting until it is dropped.
+struct Waiter(&'static Ledger);
 
 /// One purpose's part of a budget.
 #[derive(Clone, Copy, Debug)]
@@ -92,9 +97,23 @@ impl Ledger {
             used_bytes: AtomicUsize::new(0),
             shortages: AtomicU64::new(0),
             line: Mutex::const_new(()),
+            waiting: AtomicUsize::new(0),
             released: Notify::const_new(),
             overdraft: Mutex::const_new(()),
         }
+    }
+}
+
+impl Waiter {
+    fn new(ledger: &'static Ledger) -> Self {
+        ledger.waiting.fetch_add(1, Ordering::Relaxed);
+        Waiter(ledger)
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        self.0.waiting.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -132,7 +151,7 @@ impl Account {
     /// Whether somebody waits for this account's memory.
     #[must_use]
     pub fn is_awaited(self) -> bool {
-        self.ledger().line.try_lock().is_err()
+        self.ledger().waiting.load(Ordering::Relaxed) > 0
     }
 
     /// How often work had to wait, was refused or had to give memory back.
@@ -178,6 +197,7 @@ impl Account {
 
     /// Waits behind earlier callers until `take` succeeds.
     pub(crate) async fn wait_in_line(self, mut take: impl FnMut() -> bool) {
+        let _counted = Waiter::new(self.ledger());
         let _first = self.ledger().line.lock().await;
         while !take() {
             let _ = timeout(CHECK_INTERVAL, self.ledger().released.notified()).await;

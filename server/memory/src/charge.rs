@@ -114,6 +114,20 @@ mod tests {
     }
 
     #[test]
+    fn threads_that_ask_at_the_same_moment_are_not_refused_while_there_is_room() {
+        static BUDGET: Budget = Budget::new(1 << 30);
+        std::thread::scope(|threads| {
+            for _ in 0..4 {
+                threads.spawn(|| {
+                    for _ in 0..50_000 {
+                        BUDGET.account(Purpose::Plugins).charge(0).try_set(1).unwrap();
+                    }
+                });
+            }
+        });
+    }
+
+    #[test]
     fn holders_that_can_do_with_less_share_equally_and_give_way_to_others() {
         static BUDGET: Budget = Budget::new(3200);
         let mut caches = [2000, 0, 0].map(|bytes| BUDGET.account(Purpose::Caches).charge(bytes));
