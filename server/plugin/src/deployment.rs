@@ -295,7 +295,7 @@ impl Deployment {
     /// False if the changelog topic is known to have had another id.
     #[must_use]
     pub fn has_changelog(&self, id: TopicId) -> bool {
-        self.changelog_id.as_ref().is_none_or(|own| *own == id.to_string())
+        self.changelog_id.as_ref().is_none_or(|own| names_topic(own, id))
     }
 
     /// The name of the pipeline that the processor belongs to.
@@ -550,6 +550,18 @@ impl std::str::FromStr for From {
             _ => Err(FromError),
         }
     }
+}
+
+/// Whether a stored id is that of the current topic. Zero matches any, because an upgrade of Kafka gives ids to topics that had none.
+#[must_use]
+pub fn is_same_topic(stored: TopicId, current: TopicId) -> bool {
+    stored.is_zero() || stored == current
+}
+
+/// [`is_same_topic`] for an id that is stored as text.
+#[must_use]
+pub fn names_topic(stored: &str, current: TopicId) -> bool {
+    stored.parse().is_ok_and(|stored| is_same_topic(stored, current))
 }
 
 #[cfg(test)]

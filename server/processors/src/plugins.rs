@@ -7,7 +7,7 @@ use std::time::Duration;
 use client::{CallContext, Client, Producer};
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
-use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, PLUGINS_TOPIC, ProcessorName, TopicPlugins};
+use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, PLUGINS_TOPIC, ProcessorName, TopicPlugins, is_same_topic};
 use plugin::placement::Placement;
 use plugin::repeats::{Mixture, OutputHistory};
 use plugin::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus};
@@ -333,7 +333,10 @@ impl Plugins {
 
     fn output_history(&self, topic: &TopicName) -> Option<OutputHistory> {
         let (stored, layout) = (self.deployments.output_history(topic)?, self.placement.layout());
-        if layout.topic(topic.as_str()).is_some_and(|it| it.id == stored.topic_id) {
+        if layout
+            .topic(topic.as_str())
+            .is_some_and(|known| is_same_topic(stored.topic_id, known.id))
+        {
             return Some(stored.history);
         }
         let is_output = self.processors().iter().any(|it| it.deployment.writes_to(topic));
@@ -347,7 +350,7 @@ impl Plugins {
     fn is_bound_still(&self, topic: &TopicName, plugins: &TopicPlugins) -> bool {
         let layout = self.placement.layout();
         let known = layout.topic(topic.as_str());
-        known.is_some_and(|known| plugins.topic_id.is_none_or(|id| id == known.id))
+        known.is_some_and(|known| plugins.topic_id.is_none_or(|id| is_same_topic(id, known.id)))
     }
 }
 

@@ -22,6 +22,7 @@ mod dead_letters;
 mod ends;
 mod inputs;
 mod key_schemas;
+mod landmarks;
 mod local_store;
 mod on_worker;
 mod pace;

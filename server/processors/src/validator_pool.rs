@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use model::{TopicId, TopicName};
+use plugin::deployment::is_same_topic;
 use plugin::running::DeploymentError;
 use plugin::validator::{Admission, BoundValidator};
 use plugin::{Digest, InstanceSettings, TopicPlugins, Validator};
@@ -52,7 +53,7 @@ impl ValidatorPool {
 
     /// A recreated topic does not inherit the validator.
     pub(crate) fn is_for(&self, topic_id: TopicId) -> bool {
-        self.topic_id.is_none_or(|bound| bound == topic_id)
+        self.topic_id.is_none_or(|bound| is_same_topic(bound, topic_id))
     }
 
     fn start(&self) -> Result<Box<dyn Validator>, DeploymentError> {

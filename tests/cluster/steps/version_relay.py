@@ -30,6 +30,10 @@ class VersionRelay:
         self._listener, self.address = socket.create_server(("127.0.0.1", port)), f"127.0.0.1:{port}"
         threading.Thread(target=self._accept, daemon=True).start()
 
+    def offer_all_versions(self):
+        """As after an upgrade. Clients notice it when they connect."""
+        self._versions = None
+
     def _accept(self):
         with contextlib.suppress(OSError), self._listener:
             while True:
@@ -41,7 +45,7 @@ class VersionRelay:
 
         def note(request):
             key, version = struct.unpack_from(">hh", request)
-            if key == API_VERSIONS_KEY:
+            if key == API_VERSIONS_KEY and self._versions:
                 asked[request[4:8]] = version
             return request
 

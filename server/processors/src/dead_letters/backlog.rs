@@ -9,6 +9,7 @@ use model::record_batch::Record;
 use model::{Offset, TopicPartition};
 use plugin::ProcessorName;
 use plugin::dead_letter::RedriveProgress;
+use plugin::deployment::names_topic;
 
 use crate::counter::Counter;
 use crate::error::{Error, Refusal};
@@ -44,7 +45,7 @@ impl Backlog {
         let progress = plugins
             .deployments
             .redrive_progress(name)
-            .filter(|it| it.topic_id == topic_id);
+            .filter(|progress| names_topic(&progress.topic_id, topic.id));
         progress.unwrap_or_else(|| RedriveProgress {
             topic_id,
             ..RedriveProgress::default()

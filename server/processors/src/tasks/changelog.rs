@@ -7,7 +7,8 @@
 //!
 //! A header of a commit's last record holds the latest leader epoch that the task has seen in each input, or -1. It shows
 //! whether an input has lost records that the task has read. With `exactly_once`, another header of that record holds the task's
-//! epoch. It tells the next task, before that restores, who may have a transaction open.
+//! epoch. It tells the next task, before that restores, who may have a transaction open. In a cluster without topic ids, a third
+//! one holds the [landmarks](super::landmarks).
 //!
 //! A commit is appended only at the offset up to which its task knows the changelog. Of two tasks that both believe they
 //! own a partition, the slower one is refused and must restore. The one with the lower epoch then finds itself fenced.
@@ -15,12 +16,16 @@
 use bytes::Bytes;
 use model::record_batch::{BatchBuilder, BatchOptions, Record};
 use model::{LeaderEpoch, Timestamp, TopicId};
+use plugin::deployment::names_topic;
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
 use streams::{ChangelogRecord, Commit, TaskEpoch, TaskOptions};
+
+use super::landmarks::{Landmark, Landmarks};
 
 const INPUT_TOPIC_ID: &str = "input.topic.id";
 const TALLY: &str = "tally";
 const INPUT_EPOCHS: &str = "input.leader.epochs";
+const LANDMARKS: [&str; 2] = ["input.landmark", "right.landmark"];
 const TRANSACTIONAL_EPOCH: &str = "transactional.task.epoch";
 /// Estimates for the size of a batch, so that it is not moved while it grows.
 const RECORD_OVERHEAD_BYTES: usize = 12;
@@ -47,6 +52,7 @@ pub(crate) fn input_id(left: TopicId, right: Option<TopicId>) -> TopicId {
 pub(super) fn batch(
     input: TopicId,
     epochs: Epochs,
+    landmarks: Landmarks,
     transactional_epoch: Option<TaskEpoch>,
     now: Timestamp,
     commit: &Commit,
@@ -67,6 +73,14 @@ pub(super) fn batch(
             .as_ref()
             .map(|epoch| (TRANSACTIONAL_EPOCH, Some(epoch.as_bytes()))),
     );
+
+    let landmarks = landmarks.map(|landmark| landmark.as_ref().map(Landmark::to_string));
+    for (name, landmark) in LANDMARKS.into_iter().zip(&landmarks) {
+        if let Some(landmark) = landmark {
+            last_headers.push((name, Some(landmark.as_bytes())));
+        }
+    }
+
     for (index, (key, value)) in commit.changelog().enumerate() {
         let count = if index + 1 == commit.record_count() {
             last_headers.len()
@@ -117,6 +131,10 @@ pub(super) fn epochs(last: &Record) -> Option<Epochs> {
     Some([left, right].map(|epoch| LeaderEpoch::from_wire(epoch.parse().ok()?)))
 }
 
+pub(super) fn landmarks(last: &Record) -> Landmarks {
+    LANDMARKS.map(|name| Landmark::parse(header_text(last, name)?))
+}
+
 /// The epoch of the task that wrote a commit, if it had `exactly_once`.
 pub(super) fn transactional_epoch(last: &Record) -> Option<TaskEpoch> {
     header_text(last, TRANSACTIONAL_EPOCH)?.parse().ok().map(TaskEpoch::new)
@@ -127,9 +145,10 @@ fn header_text<'a>(record: &'a Record, name: &str) -> Option<&'a str> {
     std::str::from_utf8(header.value.as_deref()?).ok()
 }
 
-/// Whether the topic id in a progress record matches `input`.
+/// Whether the topic id in a progress record matches `input`. A record from before the cluster had topic ids matches any, and its
+/// landmarks decide.
 pub(super) fn is_of(named: &[u8], input: TopicId) -> bool {
-    named == input.to_string().as_bytes()
+    std::str::from_utf8(named).is_ok_and(|named| names_topic(named, input))
 }
 
 /// Whether a task with these options and this input can take over kept state. `None` unless `record` is a progress record.

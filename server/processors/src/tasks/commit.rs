@@ -118,11 +118,14 @@ impl Job {
 
     /// Appends to the changelog as one batch, and commits the open transaction. Returns the changelog's new end offset.
     pub(super) async fn append(&mut self, commit: Commit) -> Result<Offset, Halt> {
+        Box::pin(self.renew_landmarks()).await?;
+        let landmarks = self.landmarks;
+
         let count = i64::try_from(commit.record_count()).expect("a batch's records are bounded");
         let (input, epochs, now) = (self.ids.input, self.input_epochs, client::clock::now());
         let is_large = commit.record_count() > INLINE_RECORDS_MAX;
         let transactional_epoch = self.deployment.is_exactly_once().then(|| self.epoch());
-        let encode = move || changelog::batch(input, epochs, transactional_epoch, now, &commit);
+        let encode = move || changelog::batch(input, epochs, landmarks, transactional_epoch, now, &commit);
         let encoded = if is_large {
             self.on_pool(encode).await?
         } else {

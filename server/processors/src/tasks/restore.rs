@@ -29,6 +29,7 @@ use streams::{
 use tracing::warn;
 
 use super::changelog;
+use super::landmarks::Landmarks;
 use super::local_store::LocalStore;
 use super::run::{Halt, Job};
 use super::stage::{start_plugins, writers};
@@ -81,7 +82,9 @@ impl Job {
         if Restoration::must_fence(&options, last.as_ref().and_then(changelog::transactional_epoch)) {
             self.take_over_transactions().await?;
         }
+        self.landmarks = Landmarks::default();
         let replay = self.catch_up(&options).await?;
+        self.check_landmarks().await?;
         let Replay {
             mut restoration, begun, ..
         } = replay;
@@ -455,6 +458,7 @@ impl Job {
             position = fetched.next;
             if let Some(last) = fetched.records.last() {
                 self.input_epochs = changelog::epochs(last).unwrap_or_default();
+                self.landmarks = changelog::landmarks(last);
             }
             let taken = self.on_pool(move || {
                 replay.take(fetched.records, position)?;
@@ -468,18 +472,19 @@ impl Job {
 
     fn refusal(&self, error: TakeError) -> Halt {
         match error {
-            TakeError::OtherInput => Halt::Stop(format!(
-                "the state belongs to another input, or topic {} was deleted and recreated: replay the {}, or \
-                 delete it and deploy it again",
-                self.deployment
-                    .inputs()
-                    .map(TopicName::as_str)
-                    .collect::<Vec<_>>()
-                    .join(" or "),
-                self.subject()
-            )),
+            TakeError::OtherInput => self.other_input(),
             TakeError::Restore(error) => halt(error),
         }
+    }
+
+    pub(super) fn other_input(&self) -> Halt {
+        let inputs = Vec::from_iter(self.deployment.inputs().map(TopicName::as_str));
+        Halt::Stop(format!(
+            "the state belongs to another input, or topic {} was deleted and recreated: replay the {}, or delete it and deploy \
+             it again",
+            inputs.join(" or "),
+            self.subject()
+        ))
     }
 
     /// Writes a new task's start offset as its first changelog record. Returns the record and the changelog's end

@@ -29,6 +29,7 @@ use super::changelog::{Epochs, Ids};
 use super::closing::ClosingWatch;
 use super::ends::refresh_ends;
 use super::inputs::{Inputs, Read};
+use super::landmarks::Landmarks;
 use super::local_store::ChangelogEpoch;
 use super::queries::Query;
 use super::rows::Step;
@@ -104,6 +105,7 @@ pub(super) struct Job {
     pub(super) changelog_end: Offset,
     pub(super) changelog_epoch: ChangelogEpoch,
     pub(super) input_epochs: Epochs,
+    pub(super) landmarks: Landmarks,
     /// With `exactly_once`, from a restore until the next halt.
     pub(super) transactions: Option<Transactions>,
     pub(super) ids: Ids,

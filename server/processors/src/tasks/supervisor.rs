@@ -337,6 +337,7 @@ impl Supervision {
             changelog_end: Offset::ZERO,
             changelog_epoch: ChangelogEpoch::new(None),
             input_epochs: [None; 2],
+            landmarks: [None; 2],
             transactions: None,
             assignment: wanted.assignment(),
             deployment: Arc::new(self.parts.effective(&deployed.deployment)),

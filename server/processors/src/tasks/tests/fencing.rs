@@ -33,7 +33,7 @@ pub(super) async fn commit_as(node: &TestNode, epoch: u32, offset: i64) -> Appen
         partition: partition_of("p-changelog", 0),
         topic_id: ids.changelog,
         offset: Offset::new(offset),
-        batch: changelog::batch(ids.input, [None; 2], transactional_epoch, now, &commit).unwrap(),
+        batch: changelog::batch(ids.input, [None; 2], [None; 2], transactional_epoch, now, &commit).unwrap(),
     };
     node.client.append_at(&CallContext::anonymous(), &batch).await.unwrap()
 }
