@@ -65,7 +65,7 @@ def redpanda_versions(cluster, start_kafka):
     port = claim_port()
     relay = VersionRelay(port, REDPANDA)
     with start_kafka(cluster, second_listener("RELAYED", "PLAINTEXT", port, relay.address)):
-        yield types.SimpleNamespace(bootstrap=relay.address)
+        yield types.SimpleNamespace(bootstrap=relay.address, relay=relay)
 
 
 class Commands:
@@ -132,6 +132,40 @@ def check_replay(cluster, kafka, worker):
     return pipelines
 
 
+def check_recreated_input(pipelines, kafka, worker):
+    """Without topic ids, the new topic looks like the old one with further records. It has five where the task has read three."""
+    commands = Commands(kafka.bootstrap)
+    pipelines.command("pipeline", "pause", "counting")
+    pipelines.wait("counting", "is paused", lambda status: status["state"] == "paused")
+    before = len(committed(kafka, "counts"))
+
+    commands.run("topic delete clicks --yes")
+    until_equal(404, lambda: worker.request("GET", "topics/clicks")[0], "the status of the deleted topic")
+    commands.run("topic create clicks --partitions 2")
+    for partition in range(2):
+        commands.run(f"topic produce clicks --partition {partition}", '{"user": "bob"}\n' * 5)
+
+    pipelines.command("pipeline", "resume", "counting")
+    pipelines.wait("counting", "names the cause", lambda status: "clicks was deleted and recreated" in str(status))
+    equal(before, len(committed(kafka, "counts")), "the number of results")
+    pipelines.command("pipeline", "replay", "counting", "--yes")
+    until_equal(10, lambda: last_count(kafka, b"bob"), "the count")
+
+
+def check_new_topic_ids(kafka, worker):
+    """An upgrade of the cluster gives the topics ids. The pipeline goes on from its state."""
+    worker.stop()
+    kafka.relay.offer_all_versions()
+    worker.start()
+    worker.api("POST", "topics/clicks/records", {"records": [{"value": {"user": "bob"}}]})
+    until_equal(11, lambda: last_count(kafka, b"bob"), "the count")
+
+
+def last_count(kafka, user):
+    counts = [json.loads(result.value())["clicks"] for result in committed(kafka, "counts") if result.key() == user]
+    return counts[-1] if counts else None
+
+
 def configs_of(worker, topic):
     return {entry["name"]: entry["value"] for entry in worker.api("GET", f"topics/{topic}/configs")["configs"]}
 
@@ -168,7 +202,12 @@ def a_worker_keeps_within_a_hosted_services_limits_and_api_versions(cluster, _ad
 
         file = cluster.directory / "rows.csv"
         file.write_text("name\nada\n")
-        contains(pipelines.command("topic", "load", "rows", file), "rows created", "default for segment.ms and retention.bytes")
+        contains(pipelines.command("topic", "load", "rows", file), "rows created", "default for segment.ms:")
+        contains(pipelines.command("topic", "load", "expiring-rows", file, code=1), "refuses retention.ms=-1")
+        equal(404, worker.request("GET", "topics/expiring-rows")[0], "the status of the refused topic")
+
+        check_recreated_input(pipelines, kafka, worker)
+        check_new_topic_ids(kafka, worker)
 
 
 @extended_scenario

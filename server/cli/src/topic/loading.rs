@@ -41,30 +41,62 @@ impl TopicApi {
         Box::pin(self.api.exists(&self.path))
     }
 
-    /// It is no error if another load has created the topic meanwhile. Returns false then. If the cluster refuses the topic, it
-    /// is tried without the `optional` configuration keys.
-    pub fn create(&self, mut definition: Value, optional: Vec<&'static str>) -> Asking<'_, bool> {
+    /// It is no error if another load has created the topic meanwhile. Returns false then.
+    ///
+    /// An older or a hosted cluster may refuse the `own_keys`, which the user has not given. The topic then gets the cluster's
+    /// defaults for them, unless one of those would delete records.
+    pub fn create(&self, mut definition: Value, own_keys: Vec<String>) -> Asking<'_, bool> {
         Box::pin(async move {
-            let post = |definition| self.api.send(Method::POST, "/api/v1/topics", Payload::Json(definition));
-            let error = match post(definition.clone()).await {
+            let refusal = match self.post_topic(&definition, false).await {
                 Ok(_) => return Ok(true),
                 Err(_) if self.exists().await.unwrap_or(false) => return Ok(false),
-                Err(error) => error,
+                Err(error) if is_refusal(&error) => error,
+                Err(error) => return Err(error),
             };
-            if optional.is_empty() || !matches!(error.downcast_ref(), Some(HttpError::Refused(_))) {
-                return Err(error);
+
+            let mut own = Vec::new();
+            if let Some(configs) = definition["configs"].as_object_mut() {
+                own.extend(own_keys.iter().filter_map(|key| configs.remove_entry(key)));
+            }
+            let defaults = self.post_topic(&definition, true).await?["configs"].take();
+
+            let mut refused = Vec::new();
+            for (key, value) in own {
+                let mut attempt = definition.clone();
+                attempt["configs"][&key] = value.clone();
+
+                match self.post_topic(&attempt, true).await {
+                    Ok(_) => definition = attempt,
+                    Err(error) if !is_refusal(&error) => return Err(error),
+                    Err(_) if defaults[&key] == value => {}
+                    Err(error) if key.starts_with("retention.") => {
+                        return Err(error.context(format!(
+                            "the cluster refuses {key}=-1, and its default could delete the loaded records; create the topic \
+                             first, or choose a limit with --config {key}=VALUE"
+                        )));
+                    }
+                    Err(_) => refused.push(key),
+                }
             }
 
-            if let Some(configs) = definition["configs"].as_object_mut() {
-                configs.retain(|key, _| !optional.contains(&key.as_str()));
+            self.post_topic(&definition, false).await?;
+            if !refused.is_empty() {
+                let keys = refused.join(" and ");
+                tell(&format!(
+                    "warning: the topic has the cluster's default for {keys}: {refusal}"
+                ));
             }
-            post(definition).await?;
-            tell(&format!(
-                "warning: the topic has the cluster's default for {}: {error}",
-                optional.join(" and ")
-            ));
             Ok(true)
         })
+    }
+
+    async fn post_topic(&self, definition: &Value, validate_only: bool) -> anyhow::Result<Value> {
+        let path = format!("/api/v1/topics?validate_only={validate_only}");
+        let (_, created) = self
+            .api
+            .send(Method::POST, &path, Payload::Json(definition.clone()))
+            .await?;
+        Ok(created)
     }
 
     /// Returns the report or the problem document. After an error, the next request can go to another broker of `--bootstrap`.
@@ -89,4 +121,8 @@ impl TopicApi {
             answer
         })
     }
+}
+
+fn is_refusal(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(HttpError::Refused(_)))
 }

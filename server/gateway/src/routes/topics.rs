@@ -98,6 +98,8 @@ pub(crate) struct TopicCreated {
     partitions: Option<u32>,
     #[schema(required)]
     replication_factor: Option<u16>,
+    /// The effective configuration, with the cluster's defaults. It is empty without the right DescribeConfigs on the topic.
+    configs: BTreeMap<String, String>,
 }
 
 /// A topic with its partitions and configuration.
@@ -210,11 +212,16 @@ pub(crate) async fn create(
     }
     let created = gateway.client.create_topic(&context, &topic, how.validate_only).await?;
     let location = format!("/api/v1/topics/{}", created.name);
+    let configs = created
+        .configs
+        .into_iter()
+        .filter_map(|(key, (value, _))| Some((key, value?)));
     let created = TopicCreated {
         name: created.name.to_string(),
         id: created.id.to_string(),
         partitions: created.partitions,
         replication_factor: created.replication_factor,
+        configs: configs.collect(),
     };
     Ok((StatusCode::CREATED, [(LOCATION, location)], Json(created)))
 }

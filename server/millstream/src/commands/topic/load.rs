@@ -131,15 +131,14 @@ impl Load {
             configs.entry(FUTURE_KEY.to_owned()).or_insert(i64::MAX.to_string());
         }
 
-        // An older or a hosted cluster may refuse these. Their defaults rarely matter, and a warning names them.
-        let mut optional = vec!["segment.ms", "retention.bytes", FUTURE_KEY];
-        optional.retain(|key| configs.contains_key(*key) && args.configs.iter().all(|(given, _)| given != key));
+        let mut own_keys = Vec::from_iter(configs.keys().cloned());
+        own_keys.retain(|key| args.configs.iter().all(|(given, _)| given != key));
 
         let definition = json!({"name": args.topic.as_str(), "partitions": partitions, "replication_factor": args.replicas, "configs": configs});
         if self
             .sender
             .api
-            .create(definition, optional)
+            .create(definition, own_keys)
             .await
             .with_context(|| format!("cannot create topic {}", args.topic))?
         {
