@@ -39,12 +39,15 @@ pub(crate) async fn create(client: &Client, context: &CallContext, topic: &NewTo
     client.create_topic(context, &fitted, false).await
 }
 
-/// Returns the nearest settings that the cluster accepts for a topic that does not exist. It creates nothing.
-pub(crate) async fn fit(client: &Client, context: &CallContext, topic: &NewTopic) -> Result<NewTopic, Error> {
-    match client.create_topic(context, topic, true).await {
-        Err(error) if is_limit(&error) => Box::pin(Trial::new(client, context, topic).fit(error)).await,
-        checked => checked.map(|_| topic.clone()),
-    }
+/// Changes a topic that does not exist to the nearest settings that the cluster accepts. Returns what the cluster would create.
+pub(crate) async fn fit(client: &Client, context: &CallContext, topic: &mut NewTopic) -> Result<CreatedTopic, Error> {
+    let refusal = match client.create_topic(context, topic, true).await {
+        Err(error) if is_limit(&error) => error,
+        checked => return checked,
+    };
+
+    *topic = Box::pin(Trial::new(client, context, topic).fit(refusal)).await?;
+    client.create_topic(context, topic, true).await
 }
 
 /// Whether the cluster has refused a setting, and not the caller or the name.

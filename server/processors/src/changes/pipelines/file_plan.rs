@@ -100,7 +100,8 @@ impl Planner<'_> {
                 configs: spec.configs.clone(),
                 ..NewTopic::named(name.clone())
             };
-            let partitions = self.plan_topic(caller, &topic).await?;
+            let checked = client.create_topic(caller, &topic, true).await?;
+            let partitions = self.plan_topic(&topic, checked);
             return Ok(Some(TopicChange {
                 name: topic.name,
                 current_partitions: None,

@@ -117,8 +117,8 @@ impl<'a> Planner<'a> {
         }
         for topic in &mut change.plan.create_topics {
             if !shapes.has(&topic.name) {
-                *topic = topic_limits::fit(&plugins.client, &plugins.context, topic).await?;
-                self.plan_topic(&plugins.context, topic).await?;
+                let checked = topic_limits::fit(&plugins.client, &plugins.context, topic).await?;
+                self.plan_topic(topic, checked);
             }
         }
         for topic in &candidate.record.topics {

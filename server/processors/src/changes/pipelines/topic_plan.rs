@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use client::CallContext;
-use client::admin::{ConfigResource, NewTopic};
+use client::admin::{ConfigResource, CreatedTopic, NewTopic};
 use model::{Gather, TopicId, TopicName};
 use plugin::Deployment;
 use plugin::pipeline::{DeployedPipeline, PipelineName};
@@ -69,9 +68,8 @@ impl Planner<'_> {
         }))
     }
 
-    /// Lets the controller check a new topic, which then counts as existing. Returns its number of partitions.
-    pub(super) async fn plan_topic(&mut self, context: &CallContext, topic: &NewTopic) -> Result<u32, Error> {
-        let checked = self.plugins.client.create_topic(context, topic, true).await?;
+    /// A new topic that the controller has checked counts as existing from now on. Returns its number of partitions.
+    pub(super) fn plan_topic(&mut self, topic: &NewTopic, checked: CreatedTopic) -> u32 {
         let defaults = checked.configs.into_iter();
         let mut configs: BTreeMap<String, String> =
             defaults.filter_map(|(key, (value, _))| Some((key, value?))).gather();
@@ -84,7 +82,7 @@ impl Planner<'_> {
             configs,
         };
         self.planned_topics.insert(topic.name.clone(), shape);
-        Ok(partitions)
+        partitions
     }
 
     pub(super) async fn check_topics(
@@ -147,7 +145,7 @@ impl Planner<'_> {
                 ..NewTopic::named(topic.name.clone())
             };
             added.configs.retain(|key, _| !topic.configs.contains_key(key));
-            let added = topic_limits::fit(&self.plugins.client, &self.plugins.context, &added).await?;
+            topic_limits::fit(&self.plugins.client, &self.plugins.context, &mut added).await?;
             for (key, value) in added.configs {
                 topic.configs.insert(key, value);
             }
