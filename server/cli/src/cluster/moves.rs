@@ -198,10 +198,17 @@ async fn warn_of_obstacles(session: &Session, moves: &[Move], known: BTreeSet<St
 
 async fn wait(session: &Session, moves: &[Move], mut obstacles: BTreeSet<String>) -> anyhow::Result<()> {
     let report = |remaining| tell(&format!("waiting for {}", counted(remaining, "move")));
+    let awaited = BTreeSet::from_iter(moves.iter().map(|moved| &moved.partition));
     let watch = async {
         loop {
             sleep(OBSTACLES_INTERVAL).await;
-            obstacles = warn_of_obstacles(session, moves, take(&mut obstacles)).await;
+            let Ok(mut running) = session.client.list_moves(&session.context).await else {
+                continue;
+            };
+
+            // A broker that fails after its move has finished is no obstacle.
+            running.retain(|moved| awaited.contains(&moved.partition));
+            obstacles = warn_of_obstacles(session, &running, take(&mut obstacles)).await;
         }
     };
     tokio::select! {

@@ -161,7 +161,7 @@ impl Client {
         }
     }
 
-    /// What keeps the unfinished ones of `moves` from making progress, one sentence for each cause.
+    /// What keeps `moves` from making progress, one sentence for each cause.
     ///
     /// # Errors
     /// If no broker answers.
