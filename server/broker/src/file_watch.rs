@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::admin::{ClusterFault, FaultKind};
+use config::{REMOTE_STORAGE_KEY, TopicSettings};
 use metadata::image::ConfigResource;
 use plugin::report::TASKS_TOPIC;
 use storage::disk::is_full;
@@ -23,7 +24,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECKS_PER_SCAN: u32 = 5;
 /// How many files or offset ranges a fault names.
 const NAMED_MAX: usize = 3;
-const REMOTE_STORAGE: &str = "remote.storage.enable";
 
 /// Runs until the task is aborted.
 pub(crate) async fn keep_watch(broker: Arc<Broker>) {
@@ -147,23 +147,20 @@ fn ignored_remote_storage(broker: &Broker) -> Option<ClusterFault> {
     let image = broker.view().image;
     let wanting = broker.partitions().matching(|partition| {
         let topic = ConfigResource::topic(partition.topic().as_str());
-        image
-            .configs
-            .get(&topic, REMOTE_STORAGE)
-            .is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+        TopicSettings::wants_remote_storage(image.configs.get(&topic, REMOTE_STORAGE_KEY).map(|text| &**text))
     });
     let topics = BTreeSet::from_iter(wanting.iter().map(|partition| partition.topic().to_string()));
 
     (!topics.is_empty()).then(|| ClusterFault {
         kind: FaultKind::IgnoredRemoteStorage,
         detail: format!(
-            "{REMOTE_STORAGE} is set on {}, but broker {} has no remote storage. It keeps all records on its disk until \
+            "{REMOTE_STORAGE_KEY} is set on {}, but broker {} has no remote storage. It keeps all records on its disk until \
              retention.ms or retention.bytes, and cannot read segments that a Kafka broker has moved away.",
             first_few(topics.iter().cloned(), topics.len()),
             broker.id()
         ),
         remedy: format!(
-            "Choose a retention that fits the disk, and set {REMOTE_STORAGE}=false. If Kafka has segments in remote storage, keep \
+            "Choose a retention that fits the disk, and set {REMOTE_STORAGE_KEY}=false. If Kafka has segments in remote storage, keep \
              the topic on Kafka brokers instead."
         ),
         nodes: vec![broker.id()],

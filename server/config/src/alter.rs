@@ -9,6 +9,7 @@ use crate::error::{AlterError, ConfigError};
 use crate::group_checks::{check_client_metrics, check_group};
 use crate::keys::{Scope, lookup};
 use crate::layers::{BrokerConfigs, Configs};
+use crate::topic_settings::{REMOTE_STORAGE_KEY, TopicSettings};
 use crate::{BrokerSettings, names, protection, topic_settings};
 use std::collections::BTreeSet;
 
@@ -332,10 +333,7 @@ fn check_topic_values(overrides: &Configs, broker: &BrokerConfigs) -> Result<(),
             "conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})"
         )));
     }
-    let is_remote = overrides
-        .get("remote.storage.enable")
-        .is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
-    if !is_remote {
+    if !TopicSettings::wants_remote_storage(overrides.get(REMOTE_STORAGE_KEY).map(String::as_str)) {
         return Ok(());
     }
     if !values.boolean("remote.log.storage.system.enable")? {

@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub const REMOTE_STORAGE_KEY: &str = "remote.storage.enable";
+
 /// `delete` removes segments by age and size. `compact` keeps the latest record of each key. Both or neither may be
 /// set.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -149,6 +151,12 @@ impl TopicSettings {
     #[must_use]
     pub fn resolve(overrides: &Configs, broker: &BrokerSettings) -> TopicSettings {
         Self::read(overrides, &broker.topic_default_texts)
+    }
+
+    /// Whether a topic asks for Kafka's tiered storage, which Millstream lacks. `text` is its value of [`REMOTE_STORAGE_KEY`].
+    #[must_use]
+    pub fn wants_remote_storage(text: Option<&str>) -> bool {
+        text.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
     }
 
     /// For the values that DescribeConfigs returns, which include the broker's defaults.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use config::{KeySupport, Scope, lookup};
+use config::{REMOTE_STORAGE_KEY, TopicSettings};
 use metadata::image::{ConfigResource, ConfigResourceType, Image};
 use model::{BrokerId, ControllerEpoch, DirectoryId, LeaderEpoch, TopicPartition, Uuid};
 use protocol::internal_records::metadata::MetadataRecord;
@@ -18,7 +19,6 @@ use super::source::SourceMetadata;
 
 /// The lowest metadata.version that can store the voter set in the log (3.9-IV0).
 const LEAST_WITH_VOTERS: i16 = 21;
-const REMOTE_STORAGE: &str = "remote.storage.enable";
 /// The prefixes of Millstream-specific topics and configuration keys.
 const OWN_TOPICS: &str = "__millstream_";
 const OWN_KEYS: &str = "millstream.";
@@ -294,8 +294,8 @@ fn check_partitions(
             .metadata
             .image
             .configs
-            .get(&ConfigResource::topic(topic.name.as_str()), REMOTE_STORAGE);
-        if remote.is_some_and(|value| &**value == "true") {
+            .get(&ConfigResource::topic(topic.name.as_str()), REMOTE_STORAGE_KEY);
+        if TopicSettings::wants_remote_storage(remote.map(|text| &**text)) {
             return Err(Refusal::RemoteStorage(topic.name.to_string()));
         }
         for (index, known) in &topic.partitions {

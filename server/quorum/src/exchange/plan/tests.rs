@@ -227,7 +227,7 @@ fn a_directory_that_is_newer_than_its_metadata_is_refused() {
 
 #[test]
 fn segments_that_are_elsewhere_are_not_left_behind() {
-    let remote = |found: &mut Found| found.records.push(config(2, "first", REMOTE_STORAGE, "true"));
+    let remote = |found: &mut Found| found.records.push(config(2, "first", REMOTE_STORAGE_KEY, "TRUE"));
     assert!(refusal(remote).contains("topic first uses remote storage"));
 }
 
