@@ -2,13 +2,20 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
-use memory::Purpose;
+use memory::{Charge, Purpose};
 use network::{Answer, HeldRecords, StoredRecords};
 use protocol::Response;
 use storage::{ReadSource, SegmentBytes, Wait};
+use tokio::time::timeout;
 
 use crate::partitions::Slice;
+
+/// A response gets its first batch whatever the budget says. Producers make batches of up to this size by default.
+const FIRST_BATCH_BYTES: usize = 1 << 20;
+/// After this, a fetch reads beyond the budget. Reads from a disk that hangs must not stop those from the others.
+const DISK_TURN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Empty for a reader in this process, which accounts for its records itself.
 pub(crate) struct ResponseMemory(Option<HeldRecords>);
@@ -41,6 +48,16 @@ impl ResponseMemory {
     pub(crate) fn answer(self, response: impl Into<Response>) -> Answer {
         Answer::with_records(response, self.0)
     }
+}
+
+/// Waits for room for a first batch. Keep the charge until the read from the disk has returned.
+///
+/// A response frees its records as soon as its client is slow, but only once its task runs again. On a busy node, the finished reads
+/// of hundreds of fetches would wait for that at once.
+pub(crate) async fn await_disk_turn() -> Charge {
+    let mut charge = Purpose::KafkaResponses.account().charge(0);
+    drop(timeout(DISK_TURN_WAIT_MAX, charge.await_set(FIRST_BATCH_BYTES)).await);
+    charge
 }
 
 impl StoredRecords for InSegment {

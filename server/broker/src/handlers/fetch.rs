@@ -40,7 +40,7 @@ use crate::leader_hints;
 use crate::node::Broker;
 use crate::partitions::{FetchWait, Isolation, Partition, Slice, TopicKey};
 use crate::peers::DEBUGGING_REPLICA_ID;
-use crate::response_memory::ResponseMemory;
+use crate::response_memory::{ResponseMemory, await_disk_turn};
 use crate::workers::Workers;
 use source::Reader;
 
@@ -158,6 +158,11 @@ async fn look(fetch: &Arc<Fetch>) -> Found {
     }
     // Many fetches can wait for the pool, and must hold no records meanwhile.
     drop(found);
+    let _turn = if fetch.is_remote {
+        Some(Box::pin(await_disk_turn()).await)
+    } else {
+        None
+    };
 
     let again = fetch.clone();
     match tokio::task::spawn_blocking(move || again.look(Wait::Allowed)).await {
