@@ -95,7 +95,7 @@ impl Credentials {
         Ok(Some(registry::Remote::new(
             urls,
             Connector::new(tls.context("cannot use schema.registry.ssl.*")?.map(Arc::new), None),
-            user_info.map(|it| model::Secret::new(format!("Basic {}", STANDARD.encode(it.expose())))),
+            user_info.map(|login| model::Secret::new(format!("Basic {}", STANDARD.encode(login.expose())))),
         )))
     }
 

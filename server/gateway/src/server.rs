@@ -347,7 +347,8 @@ async fn connection(
     let _memory = Purpose::Connections
         .account()
         .charge(CONNECTION_BYTES + stream.tls_bytes());
-    let (requests, partial) = (&AtomicU64::new(0), &Mutex::new(admission.partial));
+    let requests = &AtomicU64::new(0);
+    let partial = &Mutex::new(admission.partial);
     let (receipt, was_turned_away) = (&Mutex::new(None::<Receipt>), &AtomicBool::new(false));
     let replace_receipt =
         move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);

@@ -173,7 +173,8 @@ impl Dispatch for ControllerDispatch {
     }
 
     fn judge(&self, context: &RequestContext, request: &mut Request) -> Verdict {
-        let (caller, version) = (&context.caller, context.api_version);
+        let caller = &context.caller;
+        let version = context.api_version;
         if request.api_key() == ApiKey::Fetch
             && let Err(denial) = self
                 .authorizer

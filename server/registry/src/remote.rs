@@ -349,7 +349,7 @@ impl Remote {
 
         Attempt::Answered(match response.status().as_u16() {
             200 if !document.is_null() => Ok(Some(document)),
-            404 if code.is_some_and(|it| NOT_FOUND.contains(&it)) => Ok(None),
+            404 if code.is_some_and(|code| NOT_FOUND.contains(&code)) => Ok(None),
             409 => refused(Code::Incompatible),
             422 => refused(Code::InvalidSchema),
             _ => return Attempt::Failed(format!("it answers {} {message:.200}", response.status())),

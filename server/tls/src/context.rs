@@ -193,7 +193,7 @@ impl Loaded {
         let own = settings
             .key_store
             .as_ref()
-            .map(|it| own_key::find(&provider, &store::decode(it, &bytes[0], true)?));
+            .map(|key_store| own_key::find(&provider, &store::decode(key_store, &bytes[0], true)?));
         let own = own.transpose()?.map(Arc::new);
         let trusted = match &settings.trust_store {
             Some(trust_store) => store::decode(trust_store, &bytes[1], false)?.certificates,

@@ -110,9 +110,10 @@ fn chain(leaf: &CertificateDer<'static>, all: &[CertificateDer<'static>]) -> Vec
     let mut chain = vec![leaf.clone()];
     while chain.len() < CHAIN_LENGTH_MAX {
         let last = parse(&chain[chain.len() - 1]).ok();
-        let issuer = last.map(|it| it.issuer().as_raw().to_vec());
-        let is_next = |it: &&CertificateDer<'_>| {
-            !chain.contains(it) && parse(it).is_ok_and(|it| Some(it.subject().as_raw()) == issuer.as_deref())
+        let issuer = last.map(|last| last.issuer().as_raw().to_vec());
+        let is_next = |candidate: &&CertificateDer<'_>| {
+            !chain.contains(candidate)
+                && parse(candidate).is_ok_and(|parsed| Some(parsed.subject().as_raw()) == issuer.as_deref())
         };
         let Some(next) = all.iter().find(is_next) else { break };
         chain.push(next.clone());

@@ -291,7 +291,7 @@ impl Client {
             let is_shown = self
                 .ask_topic(context, name, false)
                 .await
-                .is_ok_and(|it| is_deleted(it.id));
+                .is_ok_and(|topic| is_deleted(topic.id));
             if !is_shown || !retry.pause().await {
                 break;
             }

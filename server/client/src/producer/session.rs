@@ -339,7 +339,10 @@ async fn find_protocol(
         apis.any(|api| api.api_key == api_key.code() && api.max_version >= version)
     };
     let mut features = response.finalized_features.iter();
-    let protocol = if features.any(|it| it.name == TRANSACTION_FEATURE && it.max_version_level >= FEATURE_LEVEL_V2) {
+    let has_v2 =
+        features.any(|feature| feature.name == TRANSACTION_FEATURE && feature.max_version_level >= FEATURE_LEVEL_V2);
+
+    let protocol = if has_v2 {
         Protocol::V2
     } else if serves(ApiKey::AddPartitionsToTxn, FIRST_VERIFYING_VERSION) {
         Protocol::Verified

@@ -37,7 +37,8 @@ pub async fn fetch_provider_document(connector: &Connector, url: &str) -> io::Re
 
 /// Plain HTTP is allowed only from one loopback address to another.
 fn target(from: &Uri, location: &str) -> Option<Uri> {
-    let (scheme, authority) = (from.scheme_str()?, from.authority()?);
+    let scheme = from.scheme_str()?;
+    let authority = from.authority()?;
     let (folder, _) = from.path().rsplit_once('/')?;
     let has_scheme = location.split(['/', '?']).next()?.contains(':');
 

@@ -164,17 +164,19 @@ impl SignOn {
         if !attempt.has_state(state) {
             return Err(unauthenticated("this answer belongs to another login; log in again"));
         }
-        let (id, answer) = (&self.client.id, self.redeem(attempt, code).await?);
+
+        let answer = self.redeem(attempt, code).await?;
         let Some(token) = answer["id_token"].as_str() else {
             let error = answer["error"].as_str().unwrap_or("no_id_token");
             return Err(refused(error, answer["error_description"].as_str()));
         };
-        let bearer = self.verifier.verify_for(token, id).await;
+
+        let bearer = self.verifier.verify_for(token, &self.client.id).await;
         let bearer = bearer.map_err(|error| unauthenticated(format!("the provider's ID token is refused: {error}")))?;
-        match bearer.nonce == Some(attempt.derived("nonce")) {
-            true => Ok(bearer.user),
-            false => Err(unauthenticated("the provider's ID token belongs to another login")),
+        if bearer.nonce != Some(attempt.derived("nonce")) {
+            return Err(unauthenticated("the provider's ID token belongs to another login"));
         }
+        Ok(bearer.user)
     }
 
     /// Where the provider now says that its keys are.
@@ -215,7 +217,8 @@ impl SignOn {
         code: &str,
         place: SecretIn,
     ) -> Result<Response<Bytes>, Problem> {
-        let (id, redirect_uri) = (self.client.id.as_str(), attempt.redirect_uri());
+        let id = self.client.id.as_str();
+        let redirect_uri = attempt.redirect_uri();
         let mut fields = vec![
             ("grant_type", "authorization_code"),
             ("code", code),

@@ -287,10 +287,9 @@ pub(crate) async fn consume(
         return Err(Problem::invalid(detail));
     }
     let (limit, wait) = page_bounds(wanted.limit, Duration::from_millis(wanted.wait.unwrap_or(0)))?;
-    let (from, wants_lines) = (
-        wanted.from()?,
-        accepts(&headers, ACCEPT, NDJSON) && !accepts(&headers, ACCEPT, JSON),
-    );
+    let from = wanted.from()?;
+    let wants_lines = accepts(&headers, ACCEPT, NDJSON) && !accepts(&headers, ACCEPT, JSON);
+
     let selected = reader.select_online(partition, &from).await?;
     // Other start positions need an offset from each leader, and lines have no place to name what they leave out.
     if wants_lines || selected.online.is_empty() || !matches!(from, From::Earliest | From::Cursor(_)) {

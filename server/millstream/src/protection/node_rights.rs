@@ -57,7 +57,8 @@ impl Protection {
         if !self.settings.acls.as_ref().is_some_and(|acls| acls.is_enforced) {
             return Vec::new();
         }
-        let (names, roles) = (&self.node.listeners, &self.node.roles);
+        let names = &self.node.listeners;
+        let roles = &self.node.roles;
         let of_controllers = names.controller_names.first().filter(|_| roles.controller);
         let of_brokers = roles.broker.then_some(&names.inter_broker_name);
 

@@ -22,7 +22,8 @@ pub(crate) async fn refuse_unusable(
     request: &mut Request,
     version: i16,
 ) -> Option<Response> {
-    let (id, static_configs) = (handle.node_id(), &handle.options.controller.static_configs);
+    let id = handle.node_id();
+    let static_configs = &handle.options.controller.static_configs;
     let node = SecuredNode {
         id,
         configs: &|| {
