@@ -113,6 +113,32 @@ def many_writes_to_a_degraded_topic_block_no_other_write(cluster, admin):
 
 
 @scenario
+def a_write_that_waits_for_a_follower_holds_up_no_other_topic_of_its_leader(cluster, admin):
+    # The frozen follower stays in sync for the whole test.
+    settings = {"replica.lag.time.max.ms": 600_000, "broker.session.timeout.ms": 600_000}
+    gateway, leader, follower = cluster.form(combined=1, brokers=2, settings=settings)
+    stalled, healthy = admin.create("audit", [leader.id, follower.id]), admin.create("orders", [leader.id])
+
+    def write(topic):
+        return gateway.request("POST", f"topics/{topic.name}/records", {"records": [{"value": 1}]})[0]
+
+    def stored_bytes():
+        return sum(segment.stat().st_size for segment in leader.directory.glob("**/audit-0/*.log"))
+
+    equal([200, 200], [write(stalled), write(healthy)], "the statuses of the first writes")
+    before = stored_bytes()
+    follower.freeze()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(write, stalled)
+        until(lambda: stored_bytes() > before, "the leader has appended the write")
+        equal(200, write(healthy), "the status of a write to the healthy topic")
+        assert not waiting.done(), "the healthy topic has waited for the stalled one"
+
+        follower.thaw()
+        equal(200, waiting.result(), "the status of the stalled write")
+
+
+@scenario
 def writes_during_a_kill_take_effect_once_and_in_the_order_of_their_responses(cluster, admin):
     first, *others = cluster.form(combined=3, settings=SETTINGS)
     topics, offsets = [admin.create("orders", [2, 3, 1]), admin.create("audit", [1, 3, 2])], {}

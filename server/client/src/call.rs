@@ -110,8 +110,6 @@ struct Inner {
     bootstrap: Vec<String>,
     connector: Connector,
     pool: Pool,
-    /// A Produce request waits for followers, so other requests must not queue behind it.
-    produce_pool: Pool,
     routing: Routing,
     findings: Findings,
 }
@@ -157,7 +155,6 @@ impl Client {
         Client {
             inner: Arc::new(Inner {
                 pool: Pool::new(connector.clone()),
-                produce_pool: Pool::new(connector.clone()),
                 connector,
                 options,
                 local,
@@ -394,10 +391,7 @@ impl Client {
                 (Route::Local, None) => unreachable!("only a client in process routes to its own node"),
                 (Route::Remote(address), _) => {
                     self.check_outgoing(context, &request)?;
-                    let pool = match request {
-                        Request::Produce(_) => &self.inner.produce_pool,
-                        _ => &self.inner.pool,
-                    };
+                    let pool = &self.inner.pool;
                     let version_max = version_max.min(version_for_topics(&request));
                     let mut answer = pool.call(address, lane(&request), request, version_max, wait).await;
                     answer.iter_mut().for_each(|it| self.filter_incoming(context, it));
@@ -490,6 +484,7 @@ fn asked_wait(request: &Request) -> Duration {
 fn lane(request: &Request) -> Lane {
     match request {
         Request::Fetch(fetch) if fetch.max_wait_ms > 0 => Lane::LongPoll,
+        Request::Produce(_) => Lane::PerTopic,
         // These wait for other brokers.
         Request::ShareFetch(_)
         | Request::ShareAcknowledge(_)

@@ -1,14 +1,17 @@
-//! The connection pool. For each address, short requests share one connection and each long request gets its own.
+//! The connection pool. For each address, short requests share one connection and each long request gets its own. Writes share one for
+//! each topic.
 //!
 //! The next request that needs a broken connection replaces it. Failed connection attempts back off exponentially.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use memory::Purpose;
-use protocol::{Request, Response};
-use tokio::sync::Semaphore;
+use model::TopicId;
+use protocol::{Request, Response, Text};
+use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::{Instant, sleep_until};
 
 use crate::connector::Connector;
@@ -18,6 +21,8 @@ use crate::peer::{CallError, Peer};
 const EXCLUSIVE_CALLS_MAX: usize = 256;
 /// The same for fetches that wait for records. Each event stream has one, so they must not use up the permits of transactions.
 const LONG_POLLS_MAX: usize = 16_384;
+/// The same for writes. A producer has one under way for each partition.
+const WRITES_MAX: usize = 16_384;
 /// The maximum number of idle connections kept for long requests, apart from those that were in use just now.
 const EXCLUSIVE_IDLE_MAX: usize = 16;
 /// One record ends the polls of all its readers, and each of them polls again within this time.
@@ -37,6 +42,8 @@ pub enum Lane {
     Exclusive,
     /// Like [`Lane::Exclusive`], with a limit of its own. Thousands can be answered at once, so their responses wait for memory.
     LongPoll,
+    /// For Produce, which waits for replication. A request queues only behind those for the same topic.
+    PerTopic,
 }
 
 pub struct Pool {
@@ -50,7 +57,20 @@ struct Slot {
     shared: tokio::sync::Mutex<Option<Arc<Peer>>>,
     exclusive: ExclusivePeers,
     long_polls: ExclusivePeers,
+    writes: ExclusivePeers,
+    loans: Mutex<BTreeMap<WrittenTopic, Weak<Loan>>>,
     pacing: Mutex<ReconnectBackoff>,
+}
+
+/// A request names its topic by one of the two, or by both.
+type WrittenTopic = (TopicId, Text);
+
+/// A connection that the writes to one topic have, for as long as any of them is under way.
+struct Loan {
+    slot: Arc<Slot>,
+    peer: OnceCell<Peer>,
+    /// Also counts the requests that failed or were abandoned. Their responses would hold up the next topic.
+    unanswered: AtomicUsize,
 }
 
 /// The connections of one lane to one address.
@@ -127,6 +147,10 @@ impl Pool {
             return result;
         }
         let slot = self.slot(address);
+        if lane == Lane::PerTopic {
+            return self.write(&slot, request, version_max, wait).await;
+        }
+
         let peers = if lane == Lane::LongPoll {
             &slot.long_polls
         } else {
@@ -145,9 +169,41 @@ impl Pool {
 
         let result = CallError::within(wait, address, exchange).await;
         if result.is_err() {
-            // The other connections to that node are likely to be broken too.
-            slot.exclusive.idle().clear();
-            slot.long_polls.idle().clear();
+            slot.close_idle();
+        }
+        result
+    }
+
+    async fn write(
+        &self,
+        slot: &Arc<Slot>,
+        request: Request,
+        version_max: i16,
+        wait: Duration,
+    ) -> Result<Response, CallError> {
+        let loan = slot.loan(&request);
+        let connect = || async {
+            match slot.writes.take_idle() {
+                Some(peer) => Ok(peer),
+                None => slot.open(self, Lane::PerTopic).await,
+            }
+        };
+
+        let _permit = slot
+            .writes
+            .permits
+            .acquire()
+            .await
+            .expect("the semaphore is never closed");
+        let peer = loan.peer.get_or_try_init(connect).await?;
+        loan.unanswered.fetch_add(1, Ordering::Relaxed);
+        let result = peer.call(request, version_max, wait).await;
+
+        if result.is_ok() {
+            loan.unanswered.fetch_sub(1, Ordering::Relaxed);
+        } else {
+            slot.loans().retain(|_, lent| lent.as_ptr() != Arc::as_ptr(&loan));
+            slot.close_idle();
         }
         result
     }
@@ -173,6 +229,8 @@ impl Pool {
             shared: tokio::sync::Mutex::default(),
             exclusive: ExclusivePeers::new(EXCLUSIVE_CALLS_MAX),
             long_polls: ExclusivePeers::new(LONG_POLLS_MAX),
+            writes: ExclusivePeers::new(WRITES_MAX),
+            loans: Mutex::default(),
             pacing: Mutex::default(),
         });
         slots.insert(address.to_owned(), slot.clone());
@@ -184,6 +242,43 @@ impl Slot {
     fn is_in_use(&self) -> bool {
         let shared = self.shared.try_lock();
         shared.map_or(true, |peer| peer.as_ref().is_some_and(|peer| peer.is_open()))
+    }
+
+    /// For after a failed call. The other connections to that node are likely to be broken too.
+    fn close_idle(&self) {
+        for peers in [&self.exclusive, &self.long_polls, &self.writes] {
+            peers.idle().clear();
+        }
+    }
+
+    fn loan(self: &Arc<Self>, request: &Request) -> Arc<Loan> {
+        let first = match request {
+            Request::Produce(produce) => produce.topic_data.first(),
+            _ => None,
+        };
+        let topic = first
+            .map(|topic| (topic.topic_id, topic.name.clone()))
+            .unwrap_or_default();
+
+        let mut loans = self.loans();
+        if let Some(loan) = loans.get(&topic).and_then(Weak::upgrade)
+            && loan.peer.get().is_none_or(Peer::is_open)
+        {
+            return loan;
+        }
+
+        let loan = Arc::new(Loan {
+            slot: self.clone(),
+            peer: OnceCell::new(),
+            unanswered: AtomicUsize::new(0),
+        });
+        loans.retain(|_, lent| lent.strong_count() > 0);
+        loans.insert(topic, Arc::downgrade(&loan));
+        loan
+    }
+
+    fn loans(&self) -> MutexGuard<'_, BTreeMap<WrittenTopic, Weak<Loan>>> {
+        self.loans.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Discards an unresponsive shared connection, so that the next call opens a new one.
@@ -218,6 +313,16 @@ impl Slot {
             },
         };
         opened
+    }
+}
+
+impl Drop for Loan {
+    fn drop(&mut self) {
+        if *self.unanswered.get_mut() == 0
+            && let Some(peer) = self.peer.take()
+        {
+            self.slot.writes.keep(peer);
+        }
     }
 }
 

@@ -117,7 +117,6 @@ impl Client {
             let live = Box::pin(self.live_nodes(context)).await;
             if live.is_ok_and(|nodes| nodes.iter().all(|node| node.address() != *address)) {
                 self.inner.pool.forget(address);
-                self.inner.produce_pool.forget(address);
                 return Error::Fenced {
                     address: address.clone(),
                 };
