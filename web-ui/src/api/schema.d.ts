@@ -5724,6 +5724,10 @@ export interface components {
         };
         /** @description A topic that was created. */
         TopicCreated: {
+            /** @description The effective configuration, with the cluster's defaults. It is empty without the right DescribeConfigs on the topic. */
+            configs: {
+                [key: string]: string;
+            };
             id: string;
             name: string;
             /** Format: int32 */
