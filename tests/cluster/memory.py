@@ -236,27 +236,32 @@ def a_script_and_a_lookup_table_wait_for_memory_and_lose_nothing(cluster, _admin
     for number in range(25):
         node.api("POST", "topics/customers/records", {"records": [{"key": f"c{number}", "value": "x" * 900_000}]})
 
-    def await_result(topic):
-        until(lambda: node.api("GET", f"topics/{topic}/records?from=earliest")["records"], f"{topic} has a result")
+    def send(topic, value):
+        node.api("POST", f"topics/{topic}/records", {"records": [{"value": value}]})
+
+    def await_results(topic, count):
+        until_equal(count, lambda: len(node.api("GET", f"topics/{topic}/records?from=earliest")["records"]), f"the results in {topic}")
 
     def await_complaint(name):
         pipelines.wait(name, "names the budget", lambda status: "millstream.memory.bytes" in str(status))
 
+    # Only one of the scripts fits, so the idle one must give way.
     for name in ("first", "second"):
         pipelines.apply(HOARDER.replace("NAME", name))
-    node.api("POST", "topics/first-in/records", {"records": [{"value": 1}]})
-    await_result("first-out")
-    node.api("POST", "topics/second-in/records", {"records": [{"value": 1}]})
-    await_complaint("second")
-    pipelines.api("DELETE", "pipelines/first")
-    await_result("second-out")
+        send(f"{name}-in", 1)
+        await_results(f"{name}-out", 1)
 
     pipelines.apply(LOOKUP)
-    node.api("POST", "topics/orders/records", {"records": [{"value": {"customer": "c24"}}]})
+    send("orders", {"customer": "c24"})
     await_complaint("enriched")
     pipelines.api("DELETE", "pipelines/second")
-    await_result("enriched-orders")
+    await_results("enriched-orders", 1)
     equal([(None, {"customer": "x" * 900_000}, None)], pipelines.read("enriched-orders")["enriched-orders"], "the result")
+
+    send("first-in", 2)
+    await_complaint("first")
+    pipelines.api("DELETE", "pipelines/enriched")
+    await_results("first-out", 2)
 
 
 @extended_scenario

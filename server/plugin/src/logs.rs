@@ -183,6 +183,14 @@ impl Logs {
         self.add(Author::Node, now, partition, level, message, fields);
     }
 
+    /// Says that the lines of the last call will come again. A transcript leaves those out instead.
+    pub fn note_repetition(&self, now: Timestamp, partition: PartitionIndex) {
+        if self.transcript.is_none() {
+            let message = "a call ran out of time or memory and has no effect; its records are tried again, so their lines can repeat";
+            self.push_from_node(now, partition, Level::Info, message.to_owned(), Vec::new());
+        }
+    }
+
     fn add(
         &self,
         author: Author,

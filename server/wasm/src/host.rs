@@ -52,6 +52,7 @@ pub(crate) struct Call {
     /// The latest message of level error.
     pub(crate) last_error: Option<String>,
     pub(crate) printed: printing::Printed,
+    pub(crate) has_logged: bool,
     /// What the registry has said. A module may ask the same for each row.
     pub(crate) replies: BTreeMap<Inquiry, Reply>,
 }
@@ -65,6 +66,7 @@ impl Call {
             first_offset: 0,
             last_error: None,
             printed: printing::Printed::default(),
+            has_logged: false,
             replies: BTreeMap::new(),
         }
     }
@@ -77,6 +79,13 @@ impl HostState {
             call: Call::new(start_time),
             packs_batches: false,
             settings,
+        }
+    }
+
+    /// For a call that ran out of time or memory. Its lines would otherwise look as if records were counted twice.
+    pub(crate) fn explain_repeated_lines(&self) {
+        if self.call.has_logged {
+            self.settings.logs.note_repetition(now(), self.settings.task.partition);
         }
     }
 

@@ -1,4 +1,4 @@
-//! A running instance that is replaced after a trap, and after a call that was taken back.
+//! A running instance that is replaced after a trap, after a call that was taken back, and after another has needed its memory.
 //!
 //! Any trap can leave guest memory inconsistent. The instance is dropped immediately and recreated on the next call.
 //! The caller keeps all durable state.
@@ -18,6 +18,7 @@ use crate::bindings::millstream::plugin::types;
 use crate::compiled_plugin::CompiledPlugin;
 use crate::engine::Shared;
 use crate::host::{Call, HostState};
+use crate::idle::IdleStore;
 use crate::late_start::LateStart;
 use crate::limits::{HANDLES_MAX, HOST_CALL_BYTES_MAX};
 use crate::trap;
@@ -27,7 +28,9 @@ pub(crate) struct Instance<G> {
     plugin: Arc<CompiledPlugin>,
     settings: InstanceSettings,
     load: Box<Load<G>>,
-    running: Option<Running<G>>,
+    /// Between calls, these two are the parts of a [`Running`].
+    idle_store: IdleStore,
+    idle_guest: Option<IdleGuest<G>>,
     late_start: LateStart,
 }
 
@@ -38,6 +41,11 @@ struct Running<G> {
     store: Store<HostState>,
     guest: G,
     /// See [`LateStart`].
+    reserve_used: Duration,
+}
+
+struct IdleGuest<G> {
+    guest: G,
     reserve_used: Duration,
 }
 
@@ -112,14 +120,15 @@ impl<G> Instance<G> {
             plugin: plugin.itself.upgrade().expect("the caller holds the module"),
             settings,
             load: Box::new(load),
-            running: None,
+            idle_store: IdleStore::new(),
+            idle_guest: None,
             late_start: LateStart::default(),
         };
         let running = instance.make().map_err(|trap| match trap.kind {
             TrapKind::Start => ModuleError::Unavailable(trap.reason),
             _ => ModuleError::Start(trap.reason),
         })?;
-        instance.running = Some(running);
+        instance.park(running);
         Ok(instance)
     }
 
@@ -132,7 +141,7 @@ impl<G> Instance<G> {
         purpose: CallSettings,
         call: impl FnOnce(&mut Store<HostState>, &G) -> wasmtime::Result<R>,
     ) -> Result<(R, Option<Output>), Trap> {
-        let mut running = match self.running.take() {
+        let mut running = match self.unpark() {
             Some(running) => running,
             None => self
                 .make()
@@ -155,7 +164,7 @@ impl<G> Instance<G> {
         let reserve = granted.saturating_sub(running.reserve_used);
         store.data_mut().call.deadline.extend(reserve);
 
-        let _in_flight = self.plugin.shared.running();
+        let in_flight = self.plugin.shared.running();
         let returned = match begin_call(store).and_then(|()| call(store, &running.guest)) {
             Ok(returned) => returned,
             Err(error) => {
@@ -166,10 +175,12 @@ impl<G> Instance<G> {
                 }
                 if trap.kind.is_transient() {
                     self.settings.logs.note(Event::Exhausted);
+                    store.data().explain_repeated_lines();
                 }
                 return Err(self.with_advice(trap));
             }
         };
+        drop(in_flight);
 
         if !reserve.is_zero() {
             running.reserve_used += reserve.saturating_sub(store.data().call.deadline.time_left());
@@ -181,7 +192,7 @@ impl<G> Instance<G> {
         let output = store.data_mut().call.output.take();
         store.data_mut().call.state = None;
         if !store.data().limiter.wants_recycling() {
-            self.running = Some(running);
+            self.park(running);
         }
         Ok((returned, output))
     }
@@ -211,7 +222,24 @@ impl<G> Instance<G> {
 
     /// The next call gets a new instance.
     pub(crate) fn discard(&mut self) {
-        self.running = None;
+        drop(self.unpark());
+    }
+
+    fn park(&mut self, running: Running<G>) {
+        self.idle_store.put(running.store);
+        self.idle_guest = Some(IdleGuest {
+            guest: running.guest,
+            reserve_used: running.reserve_used,
+        });
+    }
+
+    fn unpark(&mut self) -> Option<Running<G>> {
+        let idle = self.idle_guest.take()?;
+        Some(Running {
+            store: self.idle_store.take()?,
+            guest: idle.guest,
+            reserve_used: idle.reserve_used,
+        })
     }
 
     fn make(&self) -> Result<Running<G>, Trap> {

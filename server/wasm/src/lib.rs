@@ -11,6 +11,7 @@ mod engine;
 mod guest_batch;
 mod guests;
 mod host;
+mod idle;
 mod instance;
 mod joiner;
 mod keying;

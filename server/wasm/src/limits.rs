@@ -3,6 +3,8 @@
 use memory::{Account, Charge};
 use wasmtime::ResourceLimiter;
 
+use crate::idle;
+
 /// A component is three to forty core instances, depending on the language it was written in.
 pub(crate) const CORE_INSTANCES_MAX: usize = 64;
 pub(crate) const TABLES_MAX: usize = 64;
@@ -85,6 +87,8 @@ impl ResourceLimiter for Limiter {
             } else {
                 added
             };
+            let account = charge.account();
+            idle::free_until(|| account.room_bytes() >= charged);
             charge.try_set(charge.bytes() + charged)?;
         }
         self.memory_bytes = wanted;

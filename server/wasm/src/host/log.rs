@@ -19,6 +19,7 @@ impl log::Host for HostState {
             let end = message.floor_char_boundary(logs::TEXT_BYTES_MAX.min(message.len()));
             self.call.last_error = Some(message[..end].to_owned());
         }
+        self.call.has_logged = true;
         let partition = self.settings.task.partition;
         self.settings.logs.push(super::now(), partition, level, message, fields);
         Ok(())

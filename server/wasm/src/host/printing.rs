@@ -58,6 +58,7 @@ impl HostState {
                 Level::Warn
             }
         };
+        self.call.has_logged = true;
         let partition = self.settings.task.partition;
         self.settings
             .logs
