@@ -100,6 +100,8 @@ pub struct Task {
     rejected_results: Vec<u32>,
     /// The number of consecutive back-offs.
     attempt: u32,
+    /// The calls in a row for which the plugin could not run. They have no limit.
+    waits: u32,
     state: TaskState,
 }
 
@@ -437,7 +439,7 @@ impl Task {
         self.operator.core_mut().update_position();
         // A failed store may have interrupted a change.
         if !matches!(outcome, Err(Halt::Store(_))) {
-            let is_halting = matches!(outcome, Err(Halt::BackOff(_) | Halt::Stop(_)));
+            let is_halting = matches!(outcome, Err(Halt::BackOff(_) | Halt::Wait(_) | Halt::Stop(_)));
             self.operator.core_mut().commit_if_due(is_halting, &mut step);
         }
         step.deliver();
@@ -446,10 +448,15 @@ impl Task {
         }
         if matches!(outcome, Ok(()) | Err(Halt::Yield)) {
             (self.attempt, self.state) = (0, TaskState::Running);
+            self.waits = 0;
         }
         effects.extend(outcome.err().map(|halt| match halt {
             Halt::Yield => Effect::Yield,
             Halt::BackOff(reason) => self.back_off(self.counters().processed > before.processed, reason),
+            Halt::Wait(reason) => {
+                self.waits = self.waits.saturating_add(1);
+                self.pause(self.waits, reason)
+            }
             Halt::Stop(reason) => self.stop(reason),
             Halt::Store(reason) => {
                 self.state = TaskState::Stopped { reason: reason.clone() };
@@ -464,10 +471,14 @@ impl Task {
         if self.attempt > limits.retries {
             return self.stop(format!("failed after {} retries: {reason}", limits.retries));
         }
+        self.pause(self.attempt, reason)
+    }
+
+    fn pause(&mut self, attempt: u32, reason: String) -> Effect {
         self.state = TaskState::BackingOff { reason: reason.clone() };
         Effect::BackOff {
-            wait: limits.back_off(self.attempt),
-            attempt: self.attempt,
+            wait: self.options().limits.back_off(attempt),
+            attempt,
             reason,
         }
     }

@@ -219,6 +219,7 @@ impl Restoration {
             idle: Idle::default(),
             rejected_results: Vec::new(),
             attempt: 0,
+            waits: 0,
             state: TaskState::Running,
         })
     }

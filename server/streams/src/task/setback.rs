@@ -23,6 +23,8 @@ pub(super) enum Halt {
     /// The effects or the cache have reached their size limit.
     Yield,
     BackOff(String),
+    /// Like `BackOff`, for a cause outside the plugin, such as a lack of memory. The task waits for as long as that lasts.
+    Wait(String),
     Stop(String),
     /// The local store cannot be read.
     Store(String),
@@ -92,7 +94,9 @@ impl From<Setback> for QueryError {
             Setback::Trap(trap) => return QueryError::Plugin(trap.into()),
             Setback::TooLarge(reason)
             | Setback::Invalid(reason)
-            | Setback::Halt(Halt::BackOff(reason) | Halt::Stop(reason) | Halt::Store(reason)) => reason,
+            | Setback::Halt(Halt::BackOff(reason) | Halt::Wait(reason) | Halt::Stop(reason) | Halt::Store(reason)) => {
+                reason
+            }
             Setback::Halt(Halt::Yield) => unreachable!("a query has no step that could yield"),
         };
         StoreError(reason.into()).into()

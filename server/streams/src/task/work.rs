@@ -28,7 +28,7 @@ impl Core {
     pub(super) fn count_trap(&mut self, trap: &Trap, step: &mut Step<'_>) -> Result<(), Halt> {
         self.calls.traps += 1;
         match trap.kind {
-            TrapKind::Start => return Err(Halt::BackOff(format!("the plugin cannot run: {trap}"))),
+            TrapKind::Start => return Err(Halt::Wait(format!("the plugin cannot run: {trap}"))),
             TrapKind::Interrupted => step.traps += TRAPS_PER_TIMEOUT,
             TrapKind::Fault | TrapKind::Memory | TrapKind::BadReply => step.traps += 1,
         }

@@ -122,6 +122,19 @@ fn no_row_is_blamed_for_an_instance_that_does_not_start() {
 }
 
 #[test]
+fn a_task_waits_for_as_long_as_its_plugin_cannot_run() {
+    let (mut task, wishes, mut shell) = task(&options(Emit::Update));
+    let events = rows(1, &[], Behaviour::Fold);
+    wishes.lock().unwrap().failures = vec![Some(Trap::new(TrapKind::Start, "no memory").into()); 12];
+    for _ in 0..13 {
+        feed(&mut task, &events, &mut shell);
+    }
+
+    assert_eq!((shell.back_offs.len(), shell.back_offs.last()), (12, Some(&30_000)));
+    assert_eq!((shell.dead.len(), shell.results.len()), (0, 1));
+}
+
+#[test]
 fn a_retry_waits_longer_each_time_and_then_stops() {
     let (mut task, wishes, mut shell) = task(&options(Emit::Update));
     let events = rows(3, &[], Behaviour::Fold);
