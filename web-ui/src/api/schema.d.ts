@@ -3970,6 +3970,8 @@ export interface components {
             /** Format: int32 */
             last_step: number | null;
             name: string;
+            /** @description The tasks that still read their state or their lookup tables. They process no records yet. */
+            restoring_tasks: number;
             state: components["schemas"]["ProcessorState"];
         };
         /** @description The status of a pipeline. Its `state` is the worst of its processors', and `failed` while a change is unfinished. */

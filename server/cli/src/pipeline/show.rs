@@ -105,7 +105,10 @@ pub(super) fn status(status: &Value) -> anyhow::Result<()> {
         .as_str()
         .map(|it| format!(", runs as {}", printable(it)))
         .unwrap_or_default();
-    print_line(&format!("{name}, version {version}, {state}, lag {lag}{owner}\n"))?;
+    let restoring = restoring(status).unwrap_or_default();
+    print_line(&format!(
+        "{name}, version {version}, {state}, lag {lag}{restoring}{owner}\n"
+    ))?;
     let steps = items(&status["steps"]);
     Table::of(steps)
         .column("STEP", number)
@@ -129,6 +132,15 @@ pub(super) fn status(status: &Value) -> anyhow::Result<()> {
         print_line(&format!("\n{}", joined(notes, "\n")))?;
     }
     faults(status).iter().try_for_each(|line| print_line(line))
+}
+
+/// The state is `running` while tasks restore, and a large table can take minutes.
+fn restoring(status: &Value) -> Option<String> {
+    let processors = items(&status["processors"]).iter();
+    let count: u64 = processors
+        .filter_map(|processor| processor["restoring_tasks"].as_u64())
+        .sum();
+    (count > 0).then(|| format!(", {} still reading state or lookup tables", counted(count, "task")))
 }
 
 /// People count steps from 1.
@@ -167,6 +179,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_status_counts_the_tasks_that_process_nothing_yet() {
+        let status = |counts: [u64; 2]| json!({"processors": counts.map(|count| json!({"restoring_tasks": count}))});
+        assert_eq!(restoring(&status([0, 0])), None);
+        assert_eq!(
+            restoring(&status([1, 2])).unwrap(),
+            ", 3 tasks still reading state or lookup tables"
+        );
+    }
 
     #[test]
     fn a_plan_names_each_change_or_says_that_there_is_none() {

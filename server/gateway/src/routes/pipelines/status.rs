@@ -19,6 +19,7 @@ use crate::routes::Rule;
 use crate::routes::parameters::Caller;
 use crate::routes::processor_spec::ProcessorGuarantee;
 use crate::routes::processor_status::{ProcessorState, awaited_transaction};
+use crate::task_state::TaskState;
 
 /// All pipelines, sorted by name.
 #[derive(Serialize, ToSchema)]
@@ -167,6 +168,8 @@ pub(crate) struct PipelineProcessor {
     first_step: Option<u16>,
     #[schema(required)]
     last_step: Option<u16>,
+    /// The tasks that still read their state or their lookup tables. They process no records yet.
+    restoring_tasks: usize,
 }
 
 impl PipelineFault {
@@ -212,6 +215,7 @@ impl PipelineStep {
 impl PipelineProcessor {
     fn show(stage: &StageStatus) -> Self {
         let (deployed, steps) = (&stage.processor.deployed, stage.stage().and_then(Stage::step_range));
+        let states = stage.processor.tasks.iter().map(TaskState::of);
         PipelineProcessor {
             name: deployed.name.to_string(),
             input: deployed.deployment.input.to_string(),
@@ -221,6 +225,7 @@ impl PipelineProcessor {
             dead_letter_topic: deployed.name.dead_letter_topic().to_string(),
             first_step: steps.as_ref().map(|it| *it.start()),
             last_step: steps.as_ref().map(|it| *it.end()),
+            restoring_tasks: states.filter(|state| *state == TaskState::Restoring).count(),
         }
     }
 }
