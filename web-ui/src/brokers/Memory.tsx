@@ -18,7 +18,7 @@ const PURPOSES: Record<string, string> = {
   http_responses: "HTTP responses",
   caches: "Caches",
   lookup_tables: "Lookup tables",
-  plugins: "Plugins",
+  plugins: "Scripts and modules",
 };
 
 export function Memory() {
@@ -27,7 +27,7 @@ export function Memory() {
   const missing = memory.data?.missing_nodes ?? [];
 
   return (
-    <Section title="Memory" summary="When its budget is short, a node answers with less or makes clients wait.">
+    <Section title="Memory" summary="When a node has used up its budget, clients get smaller responses or wait.">
       <QueryState query={memory} what="the use of memory" />
       {memory.isSuccess && (
         <Rows
@@ -38,6 +38,9 @@ export function Memory() {
           marks={({ id }) => ({ "data-memory": id })}
         />
       )}
+      {memory.isSuccess && (
+        <p className="footnote">Resident memory also has what the budget does not count, such as the program and compiled modules.</p>
+      )}
       {missing.length > 0 && <p className="footnote">These nodes did not report their memory: {missing.join(", ")}</p>}
     </Section>
   );
@@ -46,7 +49,7 @@ export function Memory() {
 function columns(kind: string): Column<NodeMemory>[] {
   return [
     { header: kind, className: "w20", cell: ({ id }) => <b>{`${kind} ${id}`}</b> },
-    { header: "Budget", className: "w20", cell: (node) => `${formatBytes(usedBytes(node))} of ${formatBytes(node.budget_bytes)}` },
+    { header: "Used of budget", className: "w30", cell: (node) => `${formatBytes(usedBytes(node))} of ${formatBytes(node.budget_bytes)}` },
     { header: "Used for", className: "full", cell: usesText },
     { header: "Resident", className: "num under last", before: "resident", cell: ({ resident_bytes }) => formatBytes(resident_bytes) },
   ];

@@ -1,4 +1,5 @@
 // The Logs tab of a processor: a live stream of its module's log entries.
+import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
 import { useEffect, useState, useSyncExternalStore } from "react";
 import { api, responseBody, type Schemas, serverUrl } from "../api/client";
@@ -18,6 +19,8 @@ const route = getRouteApi("/processors/$processor/logs");
 
 /** All that a node keeps. */
 const POLL_ENTRIES_MAX = 2000;
+
+const DROPPED_INTERVAL_MS = 5000;
 
 const LEVEL_NAMES: Partial<Record<Level, string>> = { trace: "all", error: "error" };
 
@@ -70,6 +73,7 @@ export function LogsPage() {
         <StreamBadge state={state} />
       </div>
       {state.phase === "ended" && <ProblemNotice error={state.error} title="The stream ended" />}
+      <LeftOut name={name} isFull={view.total >= POLL_ENTRIES_MAX} />
       {view.rows.length === 0 && <Empty>No log entries yet. The module's output and errors appear here.</Empty>}
       {view.rows.length > 0 && shown.length === 0 && <Empty onClear={() => setLevel("trace")}>No entries at this level.</Empty>}
       {shown.length > 0 && (
@@ -82,6 +86,27 @@ export function LogsPage() {
         />
       )}
     </>
+  );
+}
+
+/** Says why entries are missing. The stream does not tell. */
+function LeftOut({ name, isFull }: { name: string; isFull: boolean }) {
+  const { data: dropped = 0 } = useQuery({
+    queryKey: ["dropped log entries", name],
+    queryFn: async ({ signal }) => {
+      const params = { path: { name }, query: { limit: 1 } };
+      const page = (await responseBody(api.GET("/api/v1/processors/{name}/logs", { params, signal }))) as Schemas["LogEntries"];
+      return page.left_out;
+    },
+    refetchInterval: DROPPED_INTERVAL_MS,
+  });
+  if (dropped === 0 && !isFull) return null;
+
+  return (
+    <p className="footnote">
+      {dropped > 0 && `Dropped ${formatQuantity(dropped, "entry", "entries")}, because too much was printed at once. `}
+      Only the latest entries are kept.
+    </p>
   );
 }
 

@@ -119,6 +119,21 @@ journey("pipelines_the_editor_suggests_and_indents", async ({ open, browser }) =
   await page.locator('[data-sample="input"]').waitFor();
 });
 
+test("pipelines_logs_explain_repeated_and_dropped_lines", async (browser) => {
+  const topic = await api.topic();
+  await api.write(topic, '{"value":1}');
+  const path = `/api/v1/pipelines/${topic}`;
+  const code = 'export default () => { for (;;) console.log("x".repeat(4000)); };';
+  const text = `from: ${topic}\nsteps:\n  - script: |\n      ${code}\nto: ${topic}-out\n`;
+  await api.call("PUT", path, text, { "content-type": "application/yaml" });
+
+  const page = await browser.page(`pipelines/${topic}`);
+  await page.getByRole("link", { name: "Logs" }).click(FIRST_SCRIPT);
+  await page.getByText("so their lines can repeat").first().waitFor(FIRST_SCRIPT);
+  await page.getByText(/Dropped [\d,]+ entries/).waitFor();
+  await api.call("DELETE", path);
+});
+
 test("pipelines_changed_code_is_applied_with_a_replay", async (browser) => {
   const topic = await api.topic();
   await api.write(topic, '{"value":{"sensor":"roof","degrees":9}}');
