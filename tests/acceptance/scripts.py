@@ -152,6 +152,24 @@ def lines_in_errors(folder):
     yield run(folder, module(folder, code), steps, config={"script_lines_above": "10"})
 
 
+def waiting_for_promises(folder):
+    """The result would never be written, and the record would count as dropped."""
+    code = """import { transform } from "millstream";
+        const digest = async (text) => text;
+        async function send(output) { output.emit(null, await digest("late")); }
+        export default transform({ name: "waiting", transform(row, output) {
+          if (row.text() === "then") digest("late").then((text) => output.emit(null, text));
+          else if (row.text() === "await") send(output);
+          else output.forward(row);
+        } });"""
+    steps = [
+        rejects({"value": "then"}, "would never run\n    at transform (script.js:5:"),
+        gives({"value": "plain"}, "plain"),
+        rejects({"value": "await"}, "await is not available in a plugin"),
+    ]
+    yield in_any_batches(folder, module(folder, code), steps)
+
+
 def rows_of_a_file(folder):
     code = """import { transform } from "millstream"; import { format } from "util";
         export default transform({ name: "rows", transform: (row, output) => output.emit(null, eval(`${Buffer.from(row.key)}`)) });"""
@@ -318,7 +336,7 @@ def first_use_after_an_endless_loop(folder):
 def main():
     report = Report()
     checks = [examples, module_syntax, refused_programs, lines_in_errors, globals_as_in_node, random_numbers_and_the_log]
-    checks += [first_use_after_an_endless_loop, storage_after_each_record, modules_of_the_manual]
+    checks += [first_use_after_an_endless_loop, storage_after_each_record, modules_of_the_manual, waiting_for_promises]
     checks += [rows_of_a_file, accumulators, records_of_a_step, state_of_a_step, expiry, work_on_first_use]
 
     with tempfile.TemporaryDirectory(prefix="millstream-scripts-") as temporary:

@@ -1,6 +1,6 @@
 // Adapts a plugin to the exports of the WIT world `interpreter`.
 
-import { reason, report } from "./errors.js";
+import { checkNothingWaits, reason, report } from "./errors.js";
 import { config, imports, log } from "./host.js";
 import { parseJson, toJson } from "./json.js";
 import { Output } from "./output.js";
@@ -82,6 +82,7 @@ function lifecycle(plugin, host) {
       }
       try {
         plugin.start?.();
+        checkNothingWaits();
       } catch (error) {
         // A thrown string becomes the error of the WIT result.
         throw reason(error);
@@ -284,7 +285,9 @@ function rejecting(length, handle) {
  */
 function reporting(call) {
   try {
-    return call();
+    const result = call();
+    checkNothingWaits();
+    return result;
   } catch (error) {
     log("error", report(error));
     throw error;
