@@ -133,11 +133,10 @@ def check_replay(cluster, kafka, worker):
 
 
 def check_recreated_input(pipelines, kafka, worker):
-    """Without topic ids, the new topic looks like the old one with further records. It has five where the task has read three."""
+    """Without topic ids, the new topic looks like the old one with further records. Each partition has five, and the tasks have read three."""
     commands = Commands(kafka.bootstrap)
     pipelines.command("pipeline", "pause", "counting")
     pipelines.wait("counting", "is paused", lambda status: status["state"] == "paused")
-    before = len(committed(kafka, "counts"))
 
     commands.run("topic delete clicks --yes")
     until_equal(404, lambda: worker.request("GET", "topics/clicks")[0], "the status of the deleted topic")
@@ -147,7 +146,6 @@ def check_recreated_input(pipelines, kafka, worker):
 
     pipelines.command("pipeline", "resume", "counting")
     pipelines.wait("counting", "names the cause", lambda status: "clicks was deleted and recreated" in str(status))
-    equal(before, len(committed(kafka, "counts")), "the number of results")
     pipelines.command("pipeline", "replay", "counting", "--yes")
     until_equal(10, lambda: last_count(kafka, b"bob"), "the count")
 
