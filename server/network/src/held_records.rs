@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use memory::{Account, Charge};
 
-/// A response may have this much even if the budget is used up, so a fetch never waits for memory.
+/// A response may have this much even if the budget is used up, so a read that has begun never waits for memory.
 const GRANTED_BYTES_MIN: usize = 64 << 10;
 
 /// The bytes of one read, as they are on the disk.
