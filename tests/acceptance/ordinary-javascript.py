@@ -79,6 +79,27 @@ REASONS = {
     "json": "at json (plugin.ts:12)",
     "pattern": "at pattern (plugin.ts:15)",
 }
+ASYNC_HELPERS = """import { transform } from "millstream"; import "core-js/stable/promise/index.js";
+const helpers = {
+  async waits(output) { output.emit(null, await "late"); },
+  async loops(output) { for await (const text of ["late"]) output.emit(null, text); },
+  async throws() { throw new Error("too small"); },
+  parameter: async ({ missing: { field } }) => field,
+  async finishes(output) { output.emit(null, "in time"); },
+};
+export default transform({ name: "helpers", transform: (row, output) => void helpers[row.text()](output).catch(console.log) });
+"""
+ASYNC_REASONS = {
+    "waits": "would never run\n    at transform (plugin.js:9)",
+    "loops": "would never run\n    at plugin.js:4",
+    "throws": "too small\n    at plugin.js:5",
+    "parameter": "plugin.js:6",
+}
+LATE_RATE = """import { transform } from "millstream";
+let rate = 1;
+(async () => { for (let turn = 0; turn < 50; turn++) await turn; rate = 2; })();
+export default transform({ name: "rate", transform: (row, output) => output.emit(null, String(rate)) });
+"""
 LACKING = """import { readFileSync } from "node:fs";
 import net from "net";
 import { isDeepStrictEqual, parseArgs } from "node:util";
@@ -155,6 +176,27 @@ def errors(report, project):
         report.case(f"refuses {text.strip()}", [] if ended.returncode and "plugin.js:2" in output else [output], 1)
 
 
+def async_functions(report, project):
+    steps = [{"send": [{"value": name}], "rejected": [reason]} for name, reason in ASYNC_REASONS.items()]
+    steps.append({"send": [{"value": "finishes"}], "expect": [{"value": "in time"}]})
+    report.case("async helpers lose nothing", run(project, build_text(project, ASYNC_HELPERS, "plugin.js"), steps), len(steps))
+
+    steps = [{"send": [{"value": 0}], "expect": [{"value": 2}]}]
+    report.case("a top level finishes its work", run(project, build_text(project, LATE_RATE + "await 1;", "plugin.js"), steps), 1)
+
+    definition = 'import { transform } from "millstream"; export default transform({ name: "a", MEMBER });'
+    refused = {
+        "an async method": (definition.replace("MEMBER", "async transform(row, output = f()) {}"), "transform cannot be async"),
+        "an async arrow": (definition.replace("MEMBER", "transform: async ({ key }) => key"), "transform cannot be async"),
+        "a top level that leaves work behind": (LATE_RATE, "would never run\n    at plugin.js:3"),
+    }
+    for name, (text, reason) in refused.items():
+        (project / "plugin.js").write_text(text)
+        ended = wasm("build", project)
+        output = ended.stdout + ended.stderr
+        report.case(f"refuses {name}", [] if ended.returncode and reason in output else [output], 1)
+
+
 def build_warnings(report, project):
     (project / "plugin.js").write_text(LACKING)
     ended = wasm("build", project)
@@ -218,7 +260,7 @@ def main():
         succeed("init", project, "--language", "typescript")
         subprocess.run(["npm", "install", "--silent", "--no-audit", *PACKAGES], cwd=project, check=True)
 
-        for check in (compare_with_node, errors, build_warnings, top_level, kinds, large_integers):
+        for check in (compare_with_node, errors, async_functions, build_warnings, top_level, kinds, large_integers):
             check(report, project)
     return report.close()
 

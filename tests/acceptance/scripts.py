@@ -31,6 +31,7 @@ MODULES = [
     'import*as m from"millstream";import c,{hash}from"crypto";import"node:url";export default()=>+(c.hash===hash&&!!m.log)',
     '/* export default 2\né */ const a = `\nexport default 3 é🙂`, b = /import "x"/; export default () => +a.includes("export")',
     "const a = { import: 1, export: 0 }; export\n/* now */ default () => a.import + a.export // end",
+    "const async = (a) => a.async; /* async function */ export default () => async ({ async: 1 })",
 ]
 REFUSED = {
     "\nconst é = = 1;": "script.js:2:11: SyntaxError",
@@ -44,6 +45,10 @@ REFUSED = {
     "export default 1;\nexport default 2;": "script.js:2:1: SyntaxError",
     "\n  missing();": "script.js:2:3: ReferenceError: missing is not defined",
     "const a = await 1;": "cannot use await",
+    '// async f\nconst a = { async: "async () => 1" };\n  async function f() { await 1; }': "script.js:3:3: a script cannot wait",
+    "const f = async (\n  a,\n) => a;": "script.js:1:11: a script cannot wait",
+    "class A {\n  static async *f() {}\n}": "script.js:2:10: a script cannot wait",
+    "let a;\nPromise.resolve(1).then((b) => (a = b));": "script.js:2:",
     "export default 1;": "script.js:1:1: the file needs `export default`",
     'import { aggregator } from "millstream";\nexport default aggregator({\n name: "a", read: Number, begin: Array,\n fold: Array });':
         "script.js:2:16: TypeError: the aggregator needs the function merge(left, right), which",
@@ -155,17 +160,17 @@ def lines_in_errors(folder):
 def waiting_for_promises(folder):
     """The result would never be written, and the record would count as dropped."""
     code = """import { transform } from "millstream";
-        const digest = async (text) => text;
-        async function send(output) { output.emit(null, await digest("late")); }
         export default transform({ name: "waiting", transform(row, output) {
-          if (row.text() === "then") digest("late").then((text) => output.emit(null, text));
-          else if (row.text() === "await") send(output);
+          if (row.text() === "then") Promise.resolve("late").then((text) => output.emit(null, text));
+          else if (row.text() === "timer") new Promise((resolve) => setTimeout(resolve));
+          else if (row.text() === "reject") return Promise.reject(new Error("too small"));
           else output.forward(row);
         } });"""
     steps = [
-        rejects({"value": "then"}, "would never run\n    at transform (script.js:5:"),
+        rejects({"value": "then"}, "would never run\n    at transform (script.js:3:"),
         gives({"value": "plain"}, "plain"),
-        rejects({"value": "await"}, "await is not available in a plugin"),
+        rejects({"value": "timer"}, "setTimeout is not available in a plugin"),
+        rejects({"value": "reject"}, "too small\n    at transform (script.js:5:"),
     ]
     yield in_any_batches(folder, module(folder, code), steps)
 

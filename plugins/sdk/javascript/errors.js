@@ -25,8 +25,6 @@ const FRAME = /^ {4}at (.*) \(([^()]+):(\d+):(\d+)\)$/;
 let locate = () => undefined;
 /** @type {Map<string, Frame[]>} A validator can reject every row of a call, usually in the same few places. */
 const framesByStack = new Map();
-/** @type {Error | undefined} The first place at which the current call has waited for a promise. */
-let waiting;
 
 /** @param {Locator} locator Finds the source of a position that the engine reports. */
 export function locateWith(locator) {
@@ -139,21 +137,6 @@ export function unavailable(name, advice) {
   return function () {
     throw new Error(`${name} is not available in a plugin${advice ? `; ${advice}` : ""}`);
   };
-}
-
-/**
- * Throwing here would not help, because an async function turns that into a rejected promise.
- * @param {string} name
- */
-export function noteWaiting(name) {
-  waiting ??= new Error(`${name} is not available in a plugin, because the code that waits for the promise would never run`);
-}
-
-/** Fails a call that has waited. Its results would otherwise be lost without a sign. */
-export function checkNothingWaits() {
-  const error = waiting;
-  waiting = undefined;
-  if (error) throw error;
 }
 
 /** @param {string} line */

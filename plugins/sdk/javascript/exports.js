@@ -1,10 +1,11 @@
 // Adapts a plugin to the exports of the WIT world `interpreter`.
 
-import { checkNothingWaits, reason, report } from "./errors.js";
+import { reason, report } from "./errors.js";
 import { config, imports, log } from "./host.js";
 import { parseJson, toJson } from "./json.js";
 import { Output } from "./output.js";
 import { Arena, Batch, NULL, rowsOf } from "./rows.js";
+import { checkPromises } from "./runtime/promises.js";
 import { fromStored, isPlainJson, toStored } from "./stored.js";
 import { convertWith, toBytes, toText } from "./text.js";
 
@@ -82,7 +83,7 @@ function lifecycle(plugin, host) {
       }
       try {
         plugin.start?.();
-        checkNothingWaits();
+        checkPromises();
       } catch (error) {
         // A thrown string becomes the error of the WIT result.
         throw reason(error);
@@ -286,7 +287,7 @@ function rejecting(length, handle) {
 function reporting(call) {
   try {
     const result = call();
-    checkNothingWaits();
+    checkPromises();
     return result;
   } catch (error) {
     log("error", report(error));

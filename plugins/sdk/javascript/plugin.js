@@ -88,6 +88,9 @@ const SIGNATURES = {
   serde: { encode: "(value), which returns the bytes to store", decode: "(bytes), which returns the value" },
 };
 
+/** The start of an async function after the build has rewritten it. */
+const REWRITTEN_ASYNC = /^[^)]*\)\s*(?:=>|\{\s*return) __async\w*\(/;
+
 export class DefinitionError extends TypeError {
   /**
    * @param {string} kind The function that has refused the definition.
@@ -160,7 +163,7 @@ function checked(kind, definition, functions = Object.keys(SIGNATURES[kind])) {
   }
 
   for (const [name, member] of Object.entries(definition)) {
-    const isAsync = member?.constructor?.name === "AsyncFunction";
+    const isAsync = typeof member === "function" && REWRITTEN_ASYNC.test(String(member));
     if (isAsync) throw new DefinitionError(kind, `the function ${name} cannot be async`);
   }
   return definition;

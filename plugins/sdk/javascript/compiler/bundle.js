@@ -3,7 +3,7 @@
 import { createRequire, isBuiltin } from "node:module";
 
 import { decode } from "@jridgewell/sourcemap-codec";
-import { build } from "esbuild";
+import { build, transform } from "esbuild";
 
 import { excerpt } from "../errors.js";
 import * as sdk from "../index.js";
@@ -35,15 +35,17 @@ export async function bundle(file) {
     bundle: true,
     format: "esm",
     keepNames: true,
-    sourcemap: "external",
+    sourcemap: "inline",
     write: false,
   });
 
-  const [map, code] = outputFiles;
-  const lines = ownLines(JSON.parse(map.text));
-  for (const warning of await memberWarnings(code.text, lines)) process.stderr.write(`warning: ${warning}\n`);
+  // See runtime/promises.js. The bundler cannot rewrite an `await` at the top level, which is in a function only now.
+  const { code, map } = await transform(outputFiles[0].text, { supported: { "async-await": false }, sourcemap: true });
 
-  return { code: code.text, lines };
+  const lines = ownLines(JSON.parse(map));
+  for (const warning of await memberWarnings(code, lines)) process.stderr.write(`warning: ${warning}\n`);
+
+  return { code, lines };
 }
 
 /** @param {any} bundler */

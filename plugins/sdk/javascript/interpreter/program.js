@@ -6,6 +6,7 @@
 import { framesOf, locateWith, report } from "../errors.js";
 import { imports } from "../host.js";
 import { asPlugin } from "../plugin.js";
+import { checkPromises } from "../runtime/promises.js";
 import { toText } from "../text.js";
 import { Script, ScriptError } from "./script.js";
 import { scriptStep } from "./step.js";
@@ -33,6 +34,7 @@ export function load(program) {
     });
 
     const exported = script.run();
+    checkPromises();
     return header.step ? scriptStep(exported, header.step) : asPlugin(exported);
   } catch (error) {
     const { line = 1, column = 1 } = error instanceof ScriptError ? error.position : (framesOf(error)[0] ?? {});

@@ -80,6 +80,7 @@ export class Script {
       const find = "$millstream.find = ($name) => { try { return eval($name); } catch {} };";
       try {
         const last = (0, eval)(`"use strict"; let $_$; (() => { ${find} })(); ${this.#imports}\n${this.#code}`);
+        this.#refuseAsync();
         return this.#exported ? link.find?.(this.#exported) : last;
       } catch (error) {
         const hasStarted = link.find !== undefined;
@@ -99,6 +100,16 @@ export class Script {
     if (file !== EVALUATED || text === undefined) return undefined;
 
     return { line: line - 1, column: charactersBefore(text, column) + 1, code: excerpt(text) };
+  }
+
+  /** With another word in the place of `async`, only async functions become syntax errors. */
+  #refuseAsync() {
+    const renamed = this.#code.replaceAll(/\basync\b/g, "aSYNC");
+    const error = renamed === this.#code ? undefined : syntaxErrorOf(renamed);
+    if (!error) return;
+
+    const index = renamed.lastIndexOf("aSYNC", this.#indexOf(error));
+    throw this.#errorAt(index, "a script cannot wait, so its functions cannot be async; remove `async` and `await`");
   }
 
   /**
@@ -190,12 +201,9 @@ export class Script {
 
     while (high - low > 1) {
       const middle = (low + high) >> 1;
-      try {
-        (0, eval)(`"use strict"; throw {};\n${this.#code.slice(0, middle)}`);
-      } catch (/** @type {any} */ other) {
-        if (other.message === error.message && !other.stack.includes(EVALUATED)) high = middle;
-        else low = middle;
-      }
+      const other = syntaxErrorOf(this.#code.slice(0, middle));
+      if (other?.message === error.message && !other.stack?.includes(EVALUATED)) high = middle;
+      else low = middle;
     }
     return low;
   }
@@ -205,6 +213,16 @@ export class Script {
     const before = this.#text.slice(0, index);
     return new ScriptError(message, { line: before.split("\n").length, column: index - before.lastIndexOf("\n") });
   }
+}
+
+/** @param {string} code It is parsed, and does not run. */
+function syntaxErrorOf(code) {
+  try {
+    (0, eval)(`"use strict"; throw {};\n${code}`);
+  } catch (error) {
+    if (error instanceof Error) return error;
+  }
+  return undefined;
 }
 
 /** @param {string} name */

@@ -31,7 +31,6 @@ const { Iterator } = /** @type {any} */ (globalThis);
  */
 export function scriptStep(handler, options) {
   if (typeof handler !== "function") throw new Error("the script needs `export default` with a function of the record");
-  if (handler.constructor.name.startsWith("Async")) throw new Error("the script's function cannot be async");
   if (handler.length > 1 && !options.state) throw new Error("the function takes a state, which needs `state: true`");
 
   const states = options.state ? new States(options.expire_after_ms ?? null) : null;

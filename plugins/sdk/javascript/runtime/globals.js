@@ -5,8 +5,7 @@ import EventEmitter from "events";
 import path from "path-browserify";
 import punycode from "punycode/punycode.js";
 
-import { noteWaiting, unavailable } from "../errors.js";
-import { imports } from "../host.js";
+import { unavailable } from "../errors.js";
 import * as millstream from "../index.js";
 import { stringifyWithBigInt } from "../json.js";
 import { Buffer, isAscii, isUtf8Bytes } from "./buffer.js";
@@ -22,6 +21,7 @@ import * as querystring from "./node/querystring.js";
 import { StringDecoder } from "./node/string-decoder.js";
 import * as url from "./node/url.js";
 import * as util from "./node/util.js";
+import { watchPromises } from "./promises.js";
 import { random } from "./random.js";
 import { URL, URLSearchParams } from "./url.js";
 import * as zlib from "./zlib.js";
@@ -77,32 +77,6 @@ export function getBuiltinModule(name) {
 /** @param {string} domain */
 function domainToUnicode(domain) {
   return punycode.toUnicode(url.domainToASCII(domain));
-}
-
-/** Nothing runs the callbacks of promises once the plugin has started. Before that, a bundle's top level may wait. */
-function watchPromises() {
-  const { then } = Promise.prototype;
-
-  // oxlint-disable-next-line no-extend-native
-  Object.defineProperties(Promise.prototype, {
-    // oxlint-disable-next-line no-thenable
-    then: {
-      value(/** @type {any} */ fulfilled, /** @type {any} */ rejected) {
-        if (imports.context) noteWaiting("Promise.then");
-        return then.call(this, fulfilled, rejected);
-      },
-    },
-    // `await` does not call `then`, but it reads this.
-    constructor: {
-      get() {
-        if (imports.context) noteWaiting("await");
-        return Promise;
-      },
-      set(/** @type {unknown} */ value) {
-        Object.defineProperty(this, "constructor", { value, writable: true, configurable: true });
-      },
-    },
-  });
 }
 
 Object.assign(globalThis, { Buffer, TextDecoder, TextEncoder, URL, console, process });

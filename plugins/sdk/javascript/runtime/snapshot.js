@@ -8,6 +8,7 @@ import { asPlugin } from "../plugin.js";
 import { Row } from "../rows.js";
 import { findClassesWith } from "../stored.js";
 import { getBuiltinModule } from "./globals.js";
+import { checkPromises, forgetPromises } from "./promises.js";
 
 /** @import { Plugin } from "../plugin.js" */
 /** @import { Lines } from "../compiler/bundle.js" */
@@ -15,6 +16,7 @@ import { getBuiltinModule } from "./globals.js";
 
 /** The bundler adds a number to a name that several files declare. The plugin's own files come last. */
 const SUFFIXES = [9, 8, 7, 6, 5, 4, 3, 2, ""];
+const PROMISE_TURNS = 100_000;
 
 /**
  * @param {(run: Run) => Promise<void>} bundle
@@ -33,6 +35,7 @@ export async function snapshot(bundle, lines) {
   const finished = bundle(run);
   const hasWaited = !("exported" in run);
   await finished;
+  if (hasWaited) await finishPromises();
 
   const plugin = pluginOf(run);
   // An instance cannot wait, so it cannot repeat such a top level.
@@ -60,12 +63,20 @@ export function roundLargeIntegers() {
   };
 }
 
+/** A top level with `await` may also have started work that it does not wait for. */
+async function finishPromises() {
+  // oxlint-disable-next-line no-await-in-loop
+  for (let turn = 0; turn < PROMISE_TURNS; turn++) await turn;
+  forgetPromises();
+}
+
 /** @param {Run} run */
 function pluginOf(run) {
   findClassesWith((name) => SUFFIXES.map((suffix) => run.find?.(name + suffix)).find((found) => found?.name === name));
 
   try {
     if ("error" in run) throw run.error;
+    checkPromises();
     return asPlugin(run.exported);
   } catch (error) {
     throw report(error);
