@@ -20,6 +20,7 @@ from steps.version_relay import REDPANDA, VersionRelay
 from workers import MODULE, Shop, apache_kafka, check_requests_across_workers, committed, freeze_past_session, start_workers
 
 OAUTH = "org.apache.kafka.common.security.oauthbearer"
+NO_TOPIC_ID = b'"AAAAAAAAAAAAAAAAAAAAAA"'
 # The rekey before the count needs a repartition topic.
 COUNTING = """
 topics:
@@ -150,13 +151,30 @@ def check_recreated_input(pipelines, kafka, worker):
     until_equal(10, lambda: last_count(kafka, b"bob"), "the count")
 
 
-def check_new_topic_ids(kafka, worker):
-    """An upgrade of the cluster gives the topics ids. The pipeline goes on from its state."""
+def check_new_topic_ids(pipelines, kafka, worker):
+    """An upgrade of the cluster gives the topics ids. The pipeline goes on from its state, and new topics differ from the old ones."""
+    commands = Commands(kafka.bootstrap)
+    pipelines.command("wasm", "bind", "rows", "--value-serde", "json-binary-serde")
     worker.stop()
     kafka.relay.offer_all_versions()
     worker.start()
+
     worker.api("POST", "topics/clicks/records", {"records": [{"value": {"user": "bob"}}]})
     until_equal(11, lambda: last_count(kafka, b"bob"), "the count")
+
+    def entries_without_id():
+        entries = {record.key(): record.value() for record in committed(kafka, "__millstream_deployments")}
+        return [key for key, value in entries.items() if NO_TOPIC_ID in (value or b"")]
+
+    until_equal([], entries_without_id, "the entries without a topic id")
+    assert worker.api("GET", "topics/rows/plugins")["value_serde"]
+
+    for topic in ("rows", "counting.aggregate-changelog"):
+        commands.run(f"topic delete {topic} --yes")
+        until_equal(404, lambda: worker.request("GET", f"topics/{topic}")[0], "the status of the deleted topic")
+        commands.run(f"topic create {topic} --partitions 2 --config cleanup.policy=compact")
+    pipelines.wait("counting", "names the cause", lambda status: "was deleted and created again" in str(status))
+    equal(None, worker.api("GET", "topics/rows/plugins")["value_serde"], "the serde of the new topic")
 
 
 def last_count(kafka, user):
@@ -205,7 +223,7 @@ def a_worker_keeps_within_a_hosted_services_limits_and_api_versions(cluster, _ad
         equal(404, worker.request("GET", "topics/expiring-rows")[0], "the status of the refused topic")
 
         check_recreated_input(pipelines, kafka, worker)
-        check_new_topic_ids(kafka, worker)
+        check_new_topic_ids(pipelines, kafka, worker)
 
 
 @extended_scenario

@@ -553,6 +553,7 @@ impl std::str::FromStr for From {
 }
 
 /// Whether a stored id is that of the current topic. Zero matches any, because an upgrade of Kafka gives ids to topics that had none.
+/// A worker then stores the new id.
 #[must_use]
 pub fn is_same_topic(stored: TopicId, current: TopicId) -> bool {
     stored.is_zero() || stored == current

@@ -13,6 +13,7 @@ pub(crate) mod releases;
 mod reprocessing;
 mod shadow;
 mod start;
+mod topic_ids;
 mod topics;
 mod transactional;
 mod uploads;
@@ -41,6 +42,7 @@ pub(crate) use deploying::check_parameters;
 pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, TopicChange};
 pub use reprocessing::ShadowChanges;
 pub use shadow::Shadow;
+pub(crate) use topic_ids::store_new_topic_ids;
 pub use topics::check_time;
 pub(crate) use transactional::{Copies, check_transactions};
 

@@ -149,6 +149,11 @@ impl Deployments {
         state.topics.get(topic).cloned()
     }
 
+    pub(crate) fn topics(&self) -> BTreeMap<TopicName, Arc<TopicPlugins>> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.topics.clone()
+    }
+
     /// The topics that have or had a validator.
     pub(crate) fn validated_topics(&self) -> Vec<TopicName> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::changelog_replicas;
+use crate::changes::store_new_topic_ids;
 use crate::committer::Committer;
 use crate::deployments::Deployments;
 use crate::follower::{Source, follow};
@@ -132,6 +133,10 @@ impl Runtime {
             reports,
             registry,
         });
+        if plugins.placement.is_worker() {
+            followers.spawn(store_new_topic_ids(plugins.clone()));
+        }
+
         let supervisor = Supervisor::start(TaskParts::new(&plugins, committer, Arc::new(stores)));
         Runtime {
             plugins,

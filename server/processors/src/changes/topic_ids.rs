@@ -1,0 +1,96 @@
+//! Stores the ids that an upgrade of Kafka has given to topics without one.
+//!
+//! Until then, the deployments topic has the id zero for them, which also matches a topic that was deleted and created again.
+
+use std::sync::Arc;
+
+use model::causes::describe;
+use model::{TopicId, TopicName};
+use plugin::deployment::{DeploymentsKey, encode_value};
+use plugin::running::Deployed;
+use tracing::warn;
+
+use super::Writer;
+use super::log::Entry;
+use crate::back_off::BackOff;
+use crate::error::Error;
+use crate::plugins::Plugins;
+
+/// Runs until the worker stops.
+pub(crate) async fn store_new_topic_ids(plugins: Arc<Plugins>) {
+    let mut generations = plugins.deployments.generations();
+    let mut back_off = BackOff::default();
+
+    loop {
+        let change = plugins.placement.next_change();
+        if let Err(error) = store(&plugins).await {
+            warn!(error = describe(&error), "cannot store the new topic ids; will retry");
+            tokio::time::sleep(back_off.next()).await;
+            continue;
+        }
+
+        back_off.reset();
+        tokio::select! {
+            () = change => {}
+            Ok(()) = generations.changed() => {}
+        }
+    }
+}
+
+async fn store(plugins: &Plugins) -> Result<(), Error> {
+    if !plugins.is_caught_up() || entries_with_new_ids(plugins).is_empty() {
+        return Ok(());
+    }
+
+    // Another worker may have changed the entries before this turn.
+    let mut writer = Writer::begin(plugins).await?;
+    for entry in entries_with_new_ids(plugins) {
+        writer.write_deployments(vec![entry]).await?;
+    }
+    Ok(())
+}
+
+fn entries_with_new_ids(plugins: &Plugins) -> Vec<Entry> {
+    let layout = plugins.placement.layout();
+    let new_id = |topic: &TopicName, stored: Option<TopicId>| {
+        let current = layout.topic(topic.as_str())?.id;
+        (stored?.is_zero() && !current.is_zero()).then_some(current)
+    };
+    let mut entries = Vec::new();
+    let mut add = |key: DeploymentsKey, value| entries.push((key.encode(), Some(value)));
+
+    for (topic, mut bound) in plugins.deployments.topics() {
+        if let Some(id) = new_id(&topic, bound.topic_id) {
+            Arc::make_mut(&mut bound).topic_id = Some(id);
+            add(DeploymentsKey::Topic(topic), encode_value(&*bound));
+        }
+    }
+
+    for topic in plugins.deployments.topics_with_history() {
+        if let Some(mut history) = plugins.deployments.output_history(&topic)
+            && let Some(id) = new_id(&topic, Some(history.topic_id))
+        {
+            history.topic_id = id;
+            add(DeploymentsKey::Output(topic), encode_value(&history));
+        }
+    }
+
+    for Deployed {
+        name, mut deployment, ..
+    } in plugins.processors()
+    {
+        if let Some(mut progress) = plugins.deployments.redrive_progress(&name)
+            && let Some(id) = new_id(&name.dead_letter_topic(), progress.topic_id.parse().ok())
+        {
+            progress.topic_id = id.to_string();
+            add(DeploymentsKey::Redrive(name.clone()), encode_value(&progress));
+        }
+
+        let stored = deployment.changelog_id.as_ref().and_then(|id| id.parse().ok());
+        if let Some(id) = new_id(&name.changelog_topic(), stored) {
+            Arc::make_mut(&mut deployment).changelog_id = Some(id.to_string());
+            add(DeploymentsKey::Processor(name), encode_value(&*deployment));
+        }
+    }
+    entries
+}
