@@ -50,6 +50,7 @@ topics:
 pipelines:
   enriched:
     from: orders
+    start: earliest
     steps:
       - lookup: { topic: customers, key: value.customer, as: customer }
     to: enriched-orders
@@ -194,15 +195,18 @@ def stalled_streams_give_their_records_back_and_miss_none(cluster, _admin):
 
 
 @scenario
-def clients_that_do_not_read_their_pages_give_way_to_one_that_does(cluster, _admin):
+def clients_that_do_not_read_their_pages_give_way_and_slow_streams_stay_open(cluster, _admin):
     node, ports = start_node(cluster, 64)
     create(node, "large", 1, wire.batch(b'"' + b"x" * 1_000_000 + b'"'))
     path = "topics/large/records?from=earliest"
+    create(node, "backlog", 1, large_batch())
 
+    streams = Crowd(ports, Clients.slow_stream, 3, "backlog", BATCH_RECORDS, True)
     stalled = Crowd(ports, Clients.stalled_reader, 24, path)
     await_shortage(node, "http_responses")
     equal(1, len(node.api("GET", path)["records"]), "the records of a fast reader")
     stalled.finish()
+    equal([BATCH_RECORDS] * 3, streams.finish(), "the records of the streams")
     await_release(node, "http_responses")
 
 
@@ -232,9 +236,10 @@ def over_a_thousand_workers_wait_and_each_job_reaches_one(cluster, _admin):
 def a_script_and_a_lookup_table_wait_for_memory_and_lose_nothing(cluster, _admin):
     node, _ = start_node(cluster, 64)
     pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: node)
-    create(node, "customers", 1, configs={"cleanup.policy": "compact"})
-    for number in range(25):
-        node.api("POST", "topics/customers/records", {"records": [{"key": f"c{number}", "value": "x" * 900_000}]})
+    for table in ("customers", "suppliers"):
+        create(node, table, 1, configs={"cleanup.policy": "compact"})
+        for number in range(25):
+            node.api("POST", f"topics/{table}/records", {"records": [{"key": f"c{number}", "value": "x" * 900_000}]})
 
     def send(topic, value):
         node.api("POST", f"topics/{topic}/records", {"records": [{"value": value}]})
@@ -251,16 +256,20 @@ def a_script_and_a_lookup_table_wait_for_memory_and_lose_nothing(cluster, _admin
         send(f"{name}-in", 1)
         await_results(f"{name}-out", 1)
 
+    # The same holds for a script and a table.
     pipelines.apply(LOOKUP)
     send("orders", {"customer": "c24"})
-    await_complaint("enriched")
-    pipelines.api("DELETE", "pipelines/second")
     await_results("enriched-orders", 1)
     equal([(None, {"customer": "x" * 900_000}, None)], pipelines.read("enriched-orders")["enriched-orders"], "the result")
 
+    pipelines.apply(LOOKUP.replace("enriched", "supplied").replace("customers", "suppliers"))
+    await_complaint("supplied")
+    pipelines.api("DELETE", "pipelines/enriched")
+    await_results("supplied-orders", 1)
+
     send("first-in", 2)
     await_complaint("first")
-    pipelines.api("DELETE", "pipelines/enriched")
+    pipelines.api("DELETE", "pipelines/supplied")
     await_results("first-out", 2)
 
 

@@ -2,6 +2,9 @@
 //!
 //! A response cannot be made again, so slow clients are limited in three steps. First pages get smaller. Then reads wait for room.
 //! While they wait, the connections that do not take their responses are closed.
+//!
+//! An event stream holds one small piece at a time. That counts as part of its connection, so a slow stream makes nobody wait and
+//! stays open. Only a piece with a large record counts as a response.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -22,21 +25,36 @@ const CHARGED_BYTES_MIN: usize = 4 << 10;
 const PAGE_BYTES_MIN: usize = 8 << 10;
 /// Several pages are read at once, and their text is larger than their records.
 const PAGES_PER_SHARE: usize = 8;
-/// While reads wait for memory, a client must take a response, or a piece of a stream, within this time.
+/// The bytes of records in one piece of an event stream.
+const PIECE_BYTES_MAX: usize = 64 << 10;
+/// Streams get small pieces once the connections use this part of what they can have.
+const SMALL_PIECES_DIVISOR: usize = 8;
+/// The text of a usual piece is at most this many times as large as its records.
+const TEXT_FACTOR_MAX: usize = 4;
+/// While reads wait for memory, a client must take a response, or a large piece of a stream, within this time.
 const UNSENT_MAX: Duration = Duration::from_secs(5);
 
-/// The number of charged pieces that one connection has not written yet.
+/// The charged pieces that one connection has not written yet.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Unsent(watch::Sender<usize>);
+pub(crate) struct Unsent(watch::Sender<Pieces>);
+
+#[derive(Debug, Default)]
+struct Pieces {
+    count: usize,
+    /// Those that are charged to `Purpose::HttpResponses`.
+    response_count: usize,
+}
 
 struct ChargedBody {
     body: Body,
     unsent: Unsent,
+    is_event_stream: bool,
 }
 
 struct ChargedPiece {
     bytes: Bytes,
     unsent: Unsent,
+    is_response: bool,
     _charge: Charge,
 }
 
@@ -47,11 +65,12 @@ pub(crate) fn page_bytes(wanted_bytes: usize) -> usize {
 }
 
 /// The same for a piece of a stream. Streams are many, and each slow one keeps a piece.
-pub(crate) fn piece_bytes(wanted_bytes: usize) -> usize {
-    if account().is_short() {
+pub(crate) fn piece_bytes() -> usize {
+    let connections = Purpose::Connections.account();
+    if connections.is_short() || connections.used_bytes() > connections.bytes_max() / SMALL_PIECES_DIVISOR {
         PAGE_BYTES_MIN
     } else {
-        wanted_bytes
+        PIECE_BYTES_MAX
     }
 }
 
@@ -76,12 +95,18 @@ impl Unsent {
         }
 
         let pieces = self.0.subscribe();
-        let response = response.map(|body| Body::new(ChargedBody { body, unsent: self }));
-        if response
+        let is_event_stream = response
             .headers()
             .get(CONTENT_TYPE)
-            .is_some_and(|kind| kind == "text/event-stream")
-        {
+            .is_some_and(|kind| kind == "text/event-stream");
+        let response = response.map(|body| {
+            Body::new(ChargedBody {
+                body,
+                unsent: self,
+                is_event_stream,
+            })
+        });
+        if is_event_stream {
             return response.map(|body| one_piece_at_a_time(body, pieces));
         }
         response
@@ -91,33 +116,46 @@ impl Unsent {
     pub(crate) async fn overdue(&self) {
         let mut pieces = self.0.subscribe();
         loop {
-            drop(pieces.wait_for(|count| *count > 0).await);
+            drop(pieces.wait_for(|pieces| pieces.response_count > 0).await);
             if timeout(UNSENT_MAX, pieces.changed()).await.is_err() && account().is_awaited() {
                 return;
             }
         }
     }
+}
 
+impl ChargedBody {
     fn charged(&self, bytes: Bytes) -> Bytes {
         if bytes.len() < CHARGED_BYTES_MIN {
             return bytes;
         }
 
-        self.0.send_modify(|count| *count += 1);
+        let is_response = !self.is_event_stream || bytes.len() > TEXT_FACTOR_MAX * piece_bytes();
+        let purpose = if is_response {
+            Purpose::HttpResponses
+        } else {
+            Purpose::Connections
+        };
+        self.unsent.0.send_modify(|pieces| {
+            pieces.count += 1;
+            pieces.response_count += usize::from(is_response);
+        });
+
         Bytes::from_owner(ChargedPiece {
-            _charge: account().charge(bytes.len()),
-            unsent: self.clone(),
+            _charge: purpose.account().charge(bytes.len()),
+            unsent: self.unsent.clone(),
+            is_response,
             bytes,
         })
     }
 }
 
 /// hyper would otherwise fill its buffer for each slow client.
-fn one_piece_at_a_time(body: Body, pieces: watch::Receiver<usize>) -> Body {
+fn one_piece_at_a_time(body: Body, pieces: watch::Receiver<Pieces>) -> Body {
     Body::from_stream(unfold(
         (body.into_data_stream(), pieces),
         |(mut body, mut pieces)| async {
-            drop(pieces.wait_for(|count| *count == 0).await);
+            drop(pieces.wait_for(|pieces| pieces.count == 0).await);
             Some((body.next().await?, (body, pieces)))
         },
     ))
@@ -132,7 +170,7 @@ impl HttpBody for ChargedBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let frame = Pin::new(&mut self.body).poll_frame(context);
-        frame.map_ok(|frame| frame.map_data(|bytes| self.unsent.charged(bytes)))
+        frame.map_ok(|frame| frame.map_data(|bytes| self.charged(bytes)))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -152,6 +190,9 @@ impl AsRef<[u8]> for ChargedPiece {
 
 impl Drop for ChargedPiece {
     fn drop(&mut self) {
-        self.unsent.0.send_modify(|count| *count -= 1);
+        self.unsent.0.send_modify(|pieces| {
+            pieces.count -= 1;
+            pieces.response_count -= usize::from(self.is_response);
+        });
     }
 }

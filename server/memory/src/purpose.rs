@@ -7,7 +7,7 @@ const READ_RECORDS_BYTES_MAX: usize = 128 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
-    /// An estimate for the small buffers of each connection.
+    /// An estimate for the small buffers of each connection, and the next piece of each event stream.
     Connections,
     KafkaRequests,
     KafkaResponses,

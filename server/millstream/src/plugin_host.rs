@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use config::BrokerSettings;
 use plugin::{Host, Module, ModuleError, ModuleLimits};
@@ -45,6 +46,10 @@ impl Host for LazyHost {
 
     fn program<'a>(&self, module: &'a [u8]) -> Option<&'a [u8]> {
         wasm::program_of(module)
+    }
+
+    fn free_idle_instances(&self, unused_min: Duration, is_enough: &dyn Fn() -> bool) {
+        wasm::free_idle_instances(unused_min, is_enough);
     }
 
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {

@@ -368,6 +368,9 @@ pub trait Host: Send + Sync {
     fn program<'a>(&self, _module: &'a [u8]) -> Option<&'a [u8]> {
         None
     }
+
+    /// Frees the instances that have had no call for `unused_min`, until `is_enough`. Each starts again at its next call.
+    fn free_idle_instances(&self, _unused_min: Duration, _is_enough: &dyn Fn() -> bool) {}
 }
 
 /// A module that can be run.

@@ -1,10 +1,10 @@
-//! Holds the memory of instances between their calls, so that another instance can have it when the budget is short.
+//! Holds the memory of instances between their calls, so that another instance or a lookup table can have it when the budget is short.
 //!
 //! A guest keeps nothing durable, and its next call starts it again. Without this, idle tasks and pools would keep all memory for
 //! plugins, and the others would wait forever.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use wasmtime::Store;
 
@@ -44,8 +44,8 @@ impl IdleStore {
     }
 }
 
-/// Frees idle stores, the longest unused first, until `is_enough` or until there are none.
-pub(crate) fn free_until(is_enough: impl Fn() -> bool) {
+/// Frees the instances that have had no call for `unused_min`, the longest unused first, until `is_enough`.
+pub fn free_idle_instances(unused_min: Duration, is_enough: &dyn Fn() -> bool) {
     if is_enough() {
         return;
     }
@@ -53,7 +53,7 @@ pub(crate) fn free_until(is_enough: impl Fn() -> bool) {
     let mut slots = Vec::from_iter(lock(&SLOTS).iter().filter_map(Weak::upgrade));
     slots.sort_by_cached_key(|slot| lock(slot).as_ref().map(|parked| parked.since));
     for slot in slots {
-        let parked = lock(&slot).take();
+        let parked = lock(&slot).take_if(|parked| parked.since.elapsed() >= unused_min);
         drop(parked);
         if is_enough() {
             return;

@@ -28,5 +28,6 @@ mod validator;
 mod window_aggregator;
 
 pub use engine::{Engine, EngineError};
+pub use idle::free_idle_instances;
 pub use program::program_of;
 pub use script::script_module;

@@ -1,5 +1,7 @@
 //! Resource limits per instance.
 
+use std::time::Duration;
+
 use memory::{Account, Charge};
 use wasmtime::ResourceLimiter;
 
@@ -88,7 +90,7 @@ impl ResourceLimiter for Limiter {
                 added
             };
             let account = charge.account();
-            idle::free_until(|| account.room_bytes() >= charged);
+            idle::free_idle_instances(Duration::ZERO, &|| account.room_bytes() >= charged);
             charge.try_set(charge.bytes() + charged)?;
         }
         self.memory_bytes = wanted;

@@ -133,13 +133,16 @@ class Clients:
             working.cancel()
         return values
 
-    async def slow_stream(self, _number, topic, records_min):
+    async def slow_stream(self, _number, topic, records_min, is_stalled=False):
         """Gets at least `records_min` records, without a gap or a repetition in any partition. Returns their number."""
         offsets, rest = collections.Counter(), b""
 
         async with self._connection(self._ports.http, is_slow=True) as (reader, writer):
             writer.write(_head("GET", f"topics/{topic}/records?from=earliest", "Accept: text/event-stream"))
             await _read_head(reader)
+            if is_stalled:
+                await self._finishing.wait()
+
             while offsets.total() < records_min or not self._finishing.is_set():
                 size = int(await reader.readline(), 16)
                 assert size, f"the stream has ended: {rest}"

@@ -41,8 +41,6 @@ use crate::stream_permit::StreamPermit;
 const PING_AFTER: Duration = Duration::from_secs(15);
 /// The first filter error is reported at once, and later ones after this time.
 const ERRORS_PING_AFTER: Duration = Duration::from_secs(1);
-/// Stored bytes rendered per write.
-const PIECE_BYTES: usize = 64 * 1024;
 /// Approximate overhead per event.
 const RECORD_BYTES_MIN: usize = 128;
 /// Maximum time the leader holds a long-poll fetch.
@@ -244,7 +242,7 @@ impl Stream {
         };
         response_memory::await_room().await;
 
-        let piece_bytes = response_memory::piece_bytes(PIECE_BYTES);
+        let piece_bytes = response_memory::piece_bytes();
         let mut piece = Vec::new();
         let mut bytes = 0;
         while bytes < piece_bytes {

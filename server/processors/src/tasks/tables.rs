@@ -13,6 +13,7 @@ use memory::{Charge, Purpose, Shortage};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
+use plugin::Host;
 use plugin::placement::{Layout, Placement, TopicLayout};
 use plugin::stage::LookupTable;
 use security::Operation;
@@ -35,6 +36,8 @@ const ENTRY_OVERHEAD_BYTES: usize = 160;
 const FETCH_WAIT: Duration = Duration::from_secs(5);
 const FETCH_BYTES_MAX: usize = 256 << 10;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// A table takes no memory from a plugin that has been called within this time.
+const PLUGIN_UNUSED_MIN: Duration = Duration::from_secs(5);
 /// How often a task that waits for a table looks for a command.
 const COMMAND_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -158,6 +161,7 @@ impl Tables {
             client: parts.client.clone(),
             context: parts.context.clone(),
             schemas: TopicSchemas::new(&parts.registry, &parts.client, &parts.context, topic),
+            host: parts.host.clone(),
             coders: parts.coders.clone(),
             serdes: serdes.clone(),
             contents: contents.clone(),
@@ -233,6 +237,7 @@ struct Reader {
     client: Client,
     context: CallContext,
     schemas: TopicSchemas,
+    host: Arc<dyn Host>,
     coders: Arc<Coders>,
     serdes: Serdes,
     contents: Arc<Contents>,
@@ -303,6 +308,10 @@ impl Reader {
     fn charge(&self) -> Result<(), Shortage> {
         let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
         let mut memory = self.contents.memory.lock().unwrap_or_else(PoisonError::into_inner);
+
+        let added_bytes = entries.size_bytes.saturating_sub(memory.bytes());
+        let has_room = || memory.account().room_bytes() >= added_bytes;
+        self.host.free_idle_instances(PLUGIN_UNUSED_MIN, &has_room);
         memory.try_set(entries.size_bytes)
     }
 
