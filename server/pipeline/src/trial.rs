@@ -13,8 +13,9 @@ use model::{PartitionIndex, Timestamp, TopicName};
 use plugin::schemas::Catalog;
 use plugin::stage::{LookupTable, Stage, StageSteps};
 use plugin::{Deployment, Digest, InstanceLimits, InstanceSettings, Logs, Module, ProcessorName, Task, Transform};
+use streams::emit::{Emit, window_headers};
 use streams::trial::TrialError;
-use streams::{DeadLetter, Definition, PipelineTrial, Plugin};
+use streams::{DeadLetter, DeadLetterSource, Definition, PipelineTrial, Plugin};
 
 use crate::run::{self, Resources};
 
@@ -141,7 +142,11 @@ impl Environment {
 
 /// The reason and the record of a dead letter, or of a late record.
 #[must_use]
-pub fn opened(letter: DeadLetter) -> (String, TopicRecord) {
+pub fn opened(mut letter: DeadLetter) -> (String, TopicRecord) {
+    if let DeadLetterSource::Window(window) = letter.source {
+        letter.headers.extend(window_headers(window, Emit::Final));
+    }
+
     let record = TopicRecord {
         key: letter.key,
         value: letter.value,

@@ -10,7 +10,7 @@ use crate::deployment::ProcessorName;
 use crate::faults::{Fault, Impact};
 use crate::pipeline::{Intent, PipelineName, StepOutline, StoredPipeline};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
-use crate::stage::{Source, Stage, StateAction, StepCounts, TIME_BLAME, blamed_step};
+use crate::stage::{INPUT_BLAME, Source, Stage, StateAction, StepCounts, TIME_BLAME, blamed_step};
 
 /// Behind a repartition topic, these repeat what an earlier stage reports.
 const PASSED_ON_CODES: [&str; 2] = ["upstream_fault", "repeated_input"];
@@ -313,7 +313,9 @@ impl StageStatus {
             let reason = task.last_rejection.as_deref()?;
             let is_own = match blamed_step(reason) {
                 Some(step) => step == index,
-                None if reason.starts_with(TIME_BLAME) => step_counts(task).first().is_some_and(|it| it.index == index),
+                None if reason.starts_with(TIME_BLAME) || reason.starts_with(INPUT_BLAME) => {
+                    step_counts(task).first().is_some_and(|first| first.index == index)
+                }
                 None => self.has_state_at(index),
             };
             let has_rejected = step_counts(task).iter().any(|it| it.index == index && it.rejected > 0);

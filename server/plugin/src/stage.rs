@@ -29,6 +29,8 @@ pub const DEDUPE_STORE: &str = "kept";
 pub const DEDUPE_KEY_HEADER: &str = "dedupe.key";
 /// Begins the reason to reject a record for its event time, which belongs to no step.
 pub const TIME_BLAME: &str = "time: ";
+/// The same for a record that its serde or its schema cannot decode.
+pub const INPUT_BLAME: &str = "input: ";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stage {

@@ -30,8 +30,8 @@ use crate::scripts::Scripts;
 
 pub(crate) const READ_TIME_MAX: Duration = Duration::from_secs(10);
 const RUN_TIME_MAX: Duration = Duration::from_secs(10);
-/// The name of a pipeline that has none yet.
-const NAME_DEFAULT: &str = "preview";
+/// The name of a pipeline that has none yet. Warnings show it in commands.
+const NAME_DEFAULT: &str = "NAME";
 /// The latest records of the input that are tried. The newest one always is.
 const INPUT_RECORDS_MAX: usize = 100;
 const INPUT_BYTES_MAX: usize = 1 << 20;

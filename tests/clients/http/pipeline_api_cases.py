@@ -236,6 +236,7 @@ def a_pipeline_names_the_transaction_that_holds_back_its_lookup():
         totals.edit("to:", f"  - lookup: {{ topic: {table}, key: key, as: user }}\nto:")
         totals.put(ok=201)
         until(lambda: totals.status()["warnings"], "there is a warning", lambda it: f"{table}-0 is held back" in json.dumps(it))
+        until(lambda: totals.status()["processors"][-1]["restoring_tasks"], "both tasks wait for the table", lambda count: count == 2)
         producer.commit()
         assert settled(totals.name)["warnings"] == []
 

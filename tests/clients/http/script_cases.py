@@ -225,6 +225,7 @@ def a_preview_shows_each_printed_line_once_and_at_its_own_step():
 
     refund, unlucky = (rejection["reason"] for rejection in sums["rejected"])
     assert "no refunds" in refund and "script:22" in refund and "script:28" in unlucky, sums
+    assert [rejection["record"]["window"] for rejection in sums["rejected"]] == [None, sums["records"][0]["window"]], sums
     assert [line["message"] for line in sums["logs"] if line["level"] != "info"] == [refund, unlucky], sums
     assert digests() == before
 

@@ -145,6 +145,19 @@ def dead_letters_keep_the_bytes_of_a_serde_and_can_be_redriven():
 
 
 @case
+def the_status_shows_the_rejection_of_an_input_serde_at_the_step_that_counts_it():
+    source = coded(ROWS[:1])
+    total = {"aggregate": {"window": {"type": "global"}, "fields": {"total": "sum(value.missing)"}}}
+
+    with running(definition(source, topic(), {"filter": "true"}, total)) as name:
+        write(source, [{"key": "b", "value": BROKEN}], "?value_format=base64")
+        first, second = settled(name)["steps"]
+
+        equal([first["rejected"], second["rejected"], second["last_rejection"]], [1, 1, None])
+        assert f"the value_serde of topic {source}" in first["last_rejection"], first
+
+
+@case
 def lookups_and_previews_see_what_serdes_decode():
     users = coded([{"key": "ada", "value": "London"}, {"key": "42", "value": "Ulm"}], 3, **{"cleanup.policy": "compact"})
     write(users, [{"key": "bob", "value": BROKEN}], "?value_format=base64")

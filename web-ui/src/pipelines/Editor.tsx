@@ -4,7 +4,6 @@ import { type FormEvent, type ReactNode, type RefObject, useRef, useState } from
 import { CodeEditor, type EditorHandle } from "../editor/CodeEditor";
 import { LeaveGuard } from "../editor/LeaveGuard";
 import type { Position } from "../editor/marks";
-import { formatQuantity } from "../format";
 import { Section } from "../parts/Head";
 import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { useSettled } from "../parts/settled";
@@ -12,7 +11,7 @@ import { withCode } from "../parts/Todo";
 import { Reason } from "../processors/Reason";
 import { titleOf } from "./flow";
 import { PlanDialog } from "./PlanDialog";
-import { rejectionMarks } from "./rejections";
+import { countRejected, rejectionMarks } from "./rejections";
 import { type Draft, type Preview, previewQuery, putPipeline, type TextError, textErrorsOf } from "./requests";
 import { Samples } from "./Samples";
 import { useVocabulary } from "./vocabulary";
@@ -139,7 +138,7 @@ function RejectingSteps({ steps, isCurrent, editor }: NotesProps & { steps: Prev
       <Note key={step.index} tone="warn">
         <p className="wrap" data-rejecting={step.line}>
           <GoTo line={first.line} isCurrent={isCurrent} editor={editor} /> {titleOf(step)} rejects{" "}
-          {formatQuantity(step.rejected.length, "record")} of the preview. First reason: <Reason text={first.message} />
+          {countRejected(step.rejected)} of the preview. First reason: <Reason text={first.message} />
         </p>
       </Note>
     );

@@ -1,9 +1,10 @@
 // The Status tab of a pipeline: its steps, latest results and processors.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
-import { formatPipelineLag } from "../format";
+import { formatPipelineLag, formatQuantity } from "../format";
 import { Section } from "../parts/Head";
 import { TopicLink } from "../parts/Links";
+import { Note } from "../parts/Notice";
 import { type Column, Rows } from "../parts/Rows";
 import { StateBadge } from "../processors/StateBadge";
 import { PipelineResults } from "./PipelineResults";
@@ -21,7 +22,7 @@ const COLUMNS: Column<Stage>[] = [
       </Link>
     ),
   },
-  { header: "State", cell: ({ state }) => <StateBadge state={state} /> },
+  { header: "State", cell: (stage) => <StateBadge state={stage.state === "running" && stage.restoring_tasks > 0 ? "restoring" : stage.state} /> },
   { header: "Input", className: "wide", cell: ({ input }) => <TopicLink topic={input} /> },
   { header: "Lag", className: "num under", before: "Lag", cell: formatPipelineLag },
   {
@@ -39,8 +40,13 @@ const COLUMNS: Column<Stage>[] = [
 export function PipelineStatusPage() {
   const { data: status, dataUpdatedAt } = useQuery(statusQuery(route.useParams().pipeline));
   if (status === undefined) return null;
+
+  const restoring = status.processors.reduce((sum, stage) => sum + stage.restoring_tasks, 0);
   return (
     <>
+      {restoring > 0 && (
+        <Note>Results wait for {formatQuantity(restoring, "task")} to finish reading state or lookup tables.</Note>
+      )}
       <div className="split even">
         <Section title="Steps">
           <Steps status={status} at={dataUpdatedAt} />

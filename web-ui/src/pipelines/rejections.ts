@@ -1,5 +1,6 @@
 // Finds the lines of a pipeline's text that rejected the records of a preview.
 import type { TextMark } from "../editor/marks";
+import { formatQuantity } from "../format";
 
 /** A frame that also has a column counts the lines of a module or of a string, and not those of the text. */
 const FRAME = /^ +at .*\bscript:(\d+)\)?$/m;
@@ -18,4 +19,13 @@ export function rejectionMarks(step: RejectingStep): TextMark[] {
     if (!marks.has(line)) marks.set(line, { line, message: reason });
   }
   return [...marks.values()];
+}
+
+/** Such as "2 records and 1 window". A step rejects a window if it fails on that window's result. */
+export function countRejected(rejected: { record: { window: unknown } }[]): string {
+  const windows = rejected.filter(({ record }) => record.window).length;
+  const records = rejected.length - windows;
+
+  const counts = [records > 0 && formatQuantity(records, "record"), windows > 0 && formatQuantity(windows, "window")];
+  return counts.filter(Boolean).join(" and ");
 }

@@ -14,7 +14,7 @@ use plugin::columns::ROWS_MAX;
 use plugin::error::{lossy, shorten};
 use plugin::output::OUTPUT_BYTES_MAX;
 use plugin::schemas::Decoder;
-use plugin::stage::{self, Action, CountChange, DEDUPE_KEY_HEADER, Fate, Stepped, Steps, TIME_BLAME};
+use plugin::stage::{self, Action, CountChange, DEDUPE_KEY_HEADER, Fate, INPUT_BLAME, Stepped, Steps, TIME_BLAME};
 use plugin::typed_keys::{self, marked_for_join};
 use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection, Trap, TrapKind};
 
@@ -104,7 +104,7 @@ impl Chain {
             run.begin(origin);
             if let Some((_, reason)) = batch.next_flaw(row.index()).filter(|it| it.0 == row.index()) {
                 run.times.extend(self.time.as_ref().map(|_| None));
-                run.reject(None, reason.to_owned());
+                run.reject(None, format!("{INPUT_BLAME}{reason}"));
                 continue;
             }
             if let Some(expression) = &self.time {

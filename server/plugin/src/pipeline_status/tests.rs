@@ -211,6 +211,7 @@ fn a_rejection_is_shown_only_at_its_own_step() {
         (0, crate::stage::blame(0, "filter", "no field a"), Some(0)),
         (0, crate::stage::blame(1, "key", "no field a"), Some(1)),
         (0, format!("{TIME_BLAME}no field at"), Some(0)),
+        (0, format!("{INPUT_BLAME}not MessagePack"), Some(0)),
         (1, "a module's own reason".to_owned(), Some(2)),
     ] {
         let mut status = status();

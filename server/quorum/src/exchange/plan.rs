@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use config::{KeySupport, Scope, lookup};
-use config::{REMOTE_STORAGE_KEY, TopicSettings};
+use config::{KeySupport, REMOTE_STORAGE_KEY, Scope, TopicSettings, lookup};
 use metadata::image::{ConfigResource, ConfigResourceType, Image};
 use model::{BrokerId, ControllerEpoch, DirectoryId, LeaderEpoch, TopicPartition, Uuid};
 use protocol::internal_records::metadata::MetadataRecord;

@@ -23,7 +23,7 @@ pub(super) enum Halt {
     /// The effects or the cache have reached their size limit.
     Yield,
     BackOff(String),
-    /// Like `BackOff`, for a cause outside the plugin, such as a lack of memory. The task waits for as long as that lasts.
+    /// Like `BackOff`, without a limit on the retries. The plugin has started before, so the cause can pass, as a lack of memory does.
     Wait(String),
     Stop(String),
     /// The local store cannot be read.

@@ -111,6 +111,20 @@ test("pipelines_an_edit_loses_neither_text_nor_state_without_asking", async (bro
   await api.call("DELETE", `/api/v1/pipelines/${name}`);
 });
 
+test("pipelines_say_that_tasks_are_restoring", async (browser) => {
+  const name = unique("revenue");
+  await api.call("PUT", `/api/v1/pipelines/${name}`, revenue(name, await orders()), { "content-type": "application/yaml" });
+  // A real restore is over too soon.
+  const status = JSON.parse(await api.call("GET", `/api/v1/pipelines/${name}/status`));
+  for (const stage of status.processors) Object.assign(stage, { state: "running", restoring_tasks: 2 });
+  await browser.context.route(`**/api/v1/pipelines/${name}/status`, (route) => route.fulfill({ json: status }));
+
+  const page = await browser.page(`pipelines/${name}`);
+  await page.locator(`[data-processor="${name}.per-minute"] [data-state="restoring"]`).waitFor();
+  await check(page, "pipeline-restoring", page.getByText("Results wait for 4 tasks"));
+  await api.call("DELETE", `/api/v1/pipelines/${name}`);
+});
+
 journey("pipelines_are_on_the_overview_and_hold_their_parts", async ({ open }) => {
   // The name puts it on the first page of each list.
   const name = unique("a-revenue");

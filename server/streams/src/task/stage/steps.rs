@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::Timestamp;
-use plugin::stage::{Action, CountChange, Fate, Step, Steps};
+use plugin::stage::{Action, CountChange, Fate, INPUT_BLAME, Step, Steps};
 use plugin::{Batch, CallError, Output, OutputRow, Row, Trap, TrapKind};
 
 use crate::task::outcome::{headers, reasons};
@@ -89,7 +89,7 @@ fn without_steps(rows: &Batch) -> Reply {
     for (origin, row) in (0_u32..).zip(rows.rows()) {
         match rows.next_flaw(row.index()) {
             Some((index, reason)) if index == row.index() => {
-                reply.rejected.insert(index, reason.to_owned());
+                reply.rejected.insert(index, format!("{INPUT_BLAME}{reason}"));
                 reply.changes.push(CountChange {
                     row: origin,
                     step: None,
