@@ -95,13 +95,10 @@ impl Leader {
             local.caught_up_at = local.caught_up_at.max(followed_at.or(Some(self.since)));
             local.join(step);
         }
-        let timeout = local.options.tuning.fetch_timeout;
-        let heard = self
-            .replicas
-            .of_majority(step.log, step.now, |replica| replica.last_fetch);
-        if local.is_due(heard.unwrap_or(self.since).plus(timeout + timeout / 2), step.now) {
+        if local.is_due(self.resigns_at(local, step), step.now) {
             return Some(Transition::Resigned);
         }
+        let timeout = local.options.tuning.fetch_timeout;
         for (voter, address) in local.peers(step.log) {
             let last_fetch = self.replicas.get(voter, step.log, step.now).last_fetch;
             if last_fetch.is_none_or(|at| local.is_due(at.plus(timeout / 2), step.now)) {
@@ -113,6 +110,21 @@ impl Leader {
             }
         }
         None
+    }
+
+    fn resigns_at(&self, local: &Local, step: &Step<'_>) -> Monotonic {
+        let timeout = local.options.tuning.fetch_timeout;
+        let heard = self
+            .replicas
+            .of_majority(step.log, step.now, |replica| replica.last_fetch);
+        heard.unwrap_or(self.since).plus(timeout + timeout / 2)
+    }
+
+    /// A leader that was frozen finds old fetches when it wakes up. Their senders may have elected another since.
+    fn note_fetch(&mut self, replica: ReplicaKey, matched: Option<Offset>, local: &Local, step: &Step<'_>) {
+        if step.now < self.resigns_at(local, step) {
+            self.replicas.on_fetch(replica, matched, step.log, step.now);
+        }
     }
 
     fn advance(&self, local: &mut Local, step: &mut Step<'_>) {
@@ -134,7 +146,7 @@ impl Leader {
         let correction = correction(fetch.log_end, step.log);
         if let Some(replica) = fetch.replica {
             let matched = correction.is_none().then_some(fetch.log_end.offset);
-            self.replicas.on_fetch(replica, matched, step.log, step.now);
+            self.note_fetch(replica, matched, local, step);
         }
         match correction {
             Some(body) => local.respond(caller, ErrorCode::None, body, step),
@@ -175,7 +187,7 @@ impl Leader {
     ) {
         let FetchSnapshot { id, position, .. } = fetch;
         if let Some(replica) = fetch.replica {
-            self.replicas.on_fetch(replica, None, step.log, step.now);
+            self.note_fetch(replica, None, local, step);
         }
         let bytes_max = fetch.bytes_max.min(local.options.tuning.fetch_snapshot_bytes_max);
         let (code, body) = match step.log.read_snapshot(id, position, bytes_max) {

@@ -128,6 +128,11 @@ mod tests {
     }
 
     #[test]
+    fn a_frozen_controller_takes_no_old_fetch_for_proof_that_it_leads() {
+        assert!(run_seeds(3790, 3791, Trace::Off, false).is_ok());
+    }
+
+    #[test]
     fn a_seed_determines_its_run() {
         let [first, again, other] = [1, 1, 2].map(|seed| cluster::run(seed, Trace::Hash));
         assert_eq!(first, again);
