@@ -65,16 +65,19 @@ impl CompleteLeader {
                 continue;
             };
             let is_complete = |logs: &Logs, id| records.are_in(logs.get(&(index, id)));
-            let is_new = before
-                .topics
-                .partition(TOPIC, index)
-                .is_some_and(|it| it.leader_epoch != partition.leader_epoch);
-            let Some(leader) = partition
-                .leader
-                .filter(|id| is_new && !is_complete(&self.last_logs, *id))
-            else {
+            let earlier = before.topics.partition(TOPIC, index);
+            let Some(earlier) = earlier.filter(|earlier| earlier.leader_epoch != partition.leader_epoch) else {
                 continue;
             };
+
+            // One commit can have an election, and the fencing that leaves its winner only eligible.
+            let has_compared = earlier.last_comparison.0 != partition.last_comparison.0;
+            let fenced_winner = partition.eligible_leader_replicas.last().filter(|_| has_compared);
+            let winner = partition.leader.or(fenced_winner.copied());
+            let Some(leader) = winner.filter(|id| !is_complete(&self.last_logs, *id)) else {
+                continue;
+            };
+
             let log = self.last_logs.get(&(index, leader));
             let winning_epoch = log.and_then(|log| log.epoch_of(Offset::from_wire(log.log_end_offset().get() - 1)?));
             if self.has_lost_disk
