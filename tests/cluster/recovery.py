@@ -9,7 +9,7 @@ import subprocess
 import server as harness
 from cluster import WAIT_SECONDS, Cluster, until, until_equal
 from steps.operator import CommandLine
-from steps.scenario import contains, equal, scenario
+from steps.scenario import contains, equal, extended_scenario, scenario
 from steps.topic import NO_LEADER, Topic, numbered
 
 VALUES = numbered(20)
@@ -208,6 +208,29 @@ def backup_on_new_addresses_keeps_a_topic_that_the_running_original_has_deleted(
         metadata = b"".join(path.read_bytes() for path in originals[0].log_directory.glob("__cluster_metadata-0/*.log"))
         for port in (port for node in copy.nodes for port in (node.port, node.controller_port)):
             assert b"127.0.0.1" + port.to_bytes(2) not in metadata, f"the original has recorded port {port} of the copy"
+
+
+@extended_scenario
+def lower_retention_and_a_trim_free_the_full_disk_of_a_follower(cluster, admin):
+    settings = {"log.retention.check.interval.ms": 500, "log.initial.task.delay.ms": 0, "millstream.log.reserve.bytes": 1 << 20}
+    leader, follower = cluster.define(combined=1, brokers=1, settings=settings)
+    follower.data_directory.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m", "tmpfs", follower.data_directory], check=True)
+    remedies = {"expiring": "config set --topic expiring retention.ms=1", "trimmed": "topic trim trimmed --before end --yes"}
+
+    try:
+        cluster.start()
+        for name, remedy in remedies.items():
+            topic = admin.create(name, [leader.id, follower.id], configs={"min.insync.replicas": 1})
+            topic.write(*numbered(36, 500_000), acks=1)
+            topic.expect(isr={leader.id})
+
+            succeed(f"millstream {remedy}", leader)
+            topic.wait_in_sync()
+        topic.write("after")
+        equal({36: "after"}, topic.stored(follower), "the records of the follower")
+    finally:
+        subprocess.run(["umount", "--lazy", follower.data_directory], check=True)
 
 
 @scenario

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
+use crate::full_followers::learn_log_starts;
 use crate::node::Broker;
 use crate::partitions::Partition;
 
@@ -97,6 +98,9 @@ async fn keep_retention(broker: Arc<Broker>, future_segments: Arc<AtomicU64>) {
             sleep(ROOM_CHECK_INTERVAL.min(broker.settings().log.retention_check_interval)).await;
         }
         (since, is_first) = (Instant::now(), false);
+        if broker.directories().figures().full > 0 {
+            learn_log_starts(&broker).await;
+        }
         future = match on_pool(&broker, move |broker| retain_all(broker, &future)).await {
             Some(future) => future,
             // The node is shutting down.

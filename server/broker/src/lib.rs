@@ -23,6 +23,7 @@ mod file_watch;
 #[cfg(test)]
 mod fixture;
 mod follower_sessions;
+mod full_followers;
 mod handlers;
 mod housekeeping;
 mod in_sync_changes;

@@ -11,6 +11,7 @@ use replication::PartitionKey;
 use tokio::task::AbortHandle;
 
 use crate::node::Broker;
+pub(crate) use task::leader_log_start;
 use task::{Changes, Shared};
 
 /// The maximum number of fetchers for one leader, regardless of the configuration.

@@ -275,8 +275,8 @@ impl Changes {
     }
 }
 
-/// Asks a Kafka leader for the log start offset that its out-of-range answer lacks.
-async fn leader_log_start(
+/// Asks a leader for its log start offset, which Kafka's out-of-range answer lacks.
+pub(crate) async fn leader_log_start(
     broker: &Broker,
     peer: &Peer,
     partition: &Partition,

@@ -75,6 +75,29 @@ impl<D: Disk> Replica<D> {
         Ok((self.durable_end() < log_end).then(|| self.fetchers.add(log_end, &mut self.numbers)))
     }
 
+    /// For a follower that cannot fetch: deletes the records below `start`, where the log of the leader of `epoch` begins.
+    ///
+    /// # Errors
+    /// If the leader epochs cannot be written.
+    pub fn on_leader_log_start(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), FollowError> {
+        if epoch != self.state.leader_epoch || !matches!(self.role, Role::Follower(_)) || self.offline {
+            return Ok(());
+        }
+
+        // Records above the high watermark may differ from the leader's, and the next fetch needs them to find that out. If the
+        // leader's log begins after them, that fetch starts this log again in any case.
+        let log_end = self.log.log_end_offset();
+        let own_start = if start > log_end {
+            log_end
+        } else {
+            start.min(self.high_watermark)
+        };
+
+        self.log.delete_records_before(own_start, own_start)?;
+        self.high_watermark = self.high_watermark.max(own_start);
+        Ok(())
+    }
+
     fn missed_since(&self, last_epoch: Option<LeaderEpoch>) -> MissedElection {
         match last_epoch {
             last if last < self.state.unclean_epoch => MissedElection::Unclean,

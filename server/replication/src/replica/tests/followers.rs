@@ -386,3 +386,33 @@ fn a_follower_keeps_the_leaders_arrival_times_unless_the_leader_tells_none() {
         assert_eq!(arrivals.unwrap().as_slice(), [model::Arrival::new(end, time)]);
     }
 }
+
+#[test]
+fn a_follower_that_cannot_fetch_deletes_what_its_leader_has_deleted_and_later_catches_up() {
+    let [mut leader, mut full, mut other] = replicas(Durability::Replicated, &[1, 3]);
+    for value in ["a", "b", "c"] {
+        append(&mut leader, &[value], false);
+        if value != "c" {
+            fetch(&mut full, &mut leader);
+        }
+        fetch(&mut other, &mut leader);
+        fetch(&mut other, &mut leader);
+    }
+    assert_eq!((full.high_watermark().get(), full.log().log_end_offset().get()), (1, 2));
+
+    for (epoch, leader_start, own_start) in [(1, 3, 0), (0, 2, 1), (0, 3, 2)] {
+        full.on_leader_log_start(LeaderEpoch::new(epoch), Offset::new(leader_start))
+            .unwrap();
+        assert_eq!(full.log().log_start_offset().get(), own_start);
+    }
+
+    let start = Offset::new(3);
+    leader.log_mut().delete_records_before(start, start).unwrap();
+    append(&mut leader, &["d"], false);
+    fetch(&mut full, &mut leader);
+    fetch(&mut full, &mut leader);
+    assert_eq!(
+        full.log().log_start_offset()..full.log().log_end_offset(),
+        start..start.plus(1)
+    );
+}
