@@ -1,14 +1,14 @@
 //! Renders keys and values in the requested format, through the topic's serde, or by their schema.
 //!
 //! If a serde rejects an item, traps or returns an invalid result, the response contains the stored bytes and the
-//! reason.
+//! reason. If it cannot run at the moment, the read fails, because the reader would otherwise pass valid records.
 
 use bytes::Bytes;
 use client::CallContext;
 use model::TopicName;
 use model::record_batch::Record;
 use plugin::serde::{Datum, Part};
-use processors::coders::{Bound, Coders, ItemError, Role};
+use processors::coders::{Bound, Coders, ItemError, PluginUnavailable, Role};
 use serde_json::value::RawValue;
 
 use crate::format::{Format, ReadFormat, Rendered};
@@ -39,7 +39,7 @@ impl Renderer<'_> {
     /// Renders the keys or the values, in order.
     ///
     /// # Errors
-    /// If the format is `schema`, and the registry cannot be read.
+    /// If the format is `schema`, and the registry cannot be read, or if the serde cannot run at the moment.
     pub(crate) async fn show(
         self,
         part: Part,
@@ -65,8 +65,8 @@ impl Renderer<'_> {
                 .for_each(|it| *it.0 = None);
         }
         let mut shown = match self.decoding.is_exact {
-            true => show_part_for_line(&self.gateway.coders, self.topic, part, wanted, stored).await,
-            false => show_part(&self.gateway.coders, self.topic, part, wanted, stored).await,
+            true => show_part_for_line(&self.gateway.coders, self.topic, part, wanted, stored).await?,
+            false => show_part(&self.gateway.coders, self.topic, part, wanted, stored).await?,
         };
         for (shown, decoded) in shown.iter_mut().zip(decoded) {
             decoded.into_iter().for_each(|it| *shown = it);
@@ -98,18 +98,18 @@ pub(crate) async fn show_part(
     part: Part,
     wanted: Option<ReadFormat>,
     stored: Vec<Option<Bytes>>,
-) -> Vec<Rendered> {
+) -> Result<Vec<Rendered>, PluginUnavailable> {
     let Some(bound) = serde_for(coders, topic, part, wanted) else {
         let show = |stored: &[u8]| show_stored(part, wanted, stored);
-        return stored
+        return Ok(stored
             .iter()
             .map(|it| it.as_deref().map(show).unwrap_or_default())
-            .collect();
+            .collect());
     };
-    let decoded = decode(coders, &bound, stored).await;
+    let decoded = decode(coders, &bound, stored).await?;
     match wanted {
-        Some(ReadFormat::Auto) => labelled(decoded, Format::Json),
-        _ => decoded,
+        Some(ReadFormat::Auto) => Ok(labelled(decoded, Format::Json)),
+        _ => Ok(decoded),
     }
 }
 
@@ -121,13 +121,13 @@ async fn show_part_for_line(
     part: Part,
     wanted: Option<ReadFormat>,
     stored: Vec<Option<Bytes>>,
-) -> Vec<Rendered> {
-    let mut shown = show_part(coders, topic, part, wanted, stored.clone()).await;
+) -> Result<Vec<Rendered>, PluginUnavailable> {
+    let mut shown = show_part(coders, topic, part, wanted, stored.clone()).await?;
     match wanted {
-        Some(ReadFormat::Text) => return labelled(shown, Format::Text),
-        Some(ReadFormat::Json) => return labelled(shown, Format::Json),
-        Some(ReadFormat::Base64) => return labelled(shown, Format::Base64),
-        None => return shown,
+        Some(ReadFormat::Text) => return Ok(labelled(shown, Format::Text)),
+        Some(ReadFormat::Json) => return Ok(labelled(shown, Format::Json)),
+        Some(ReadFormat::Base64) => return Ok(labelled(shown, Format::Base64)),
+        None => return Ok(shown),
         Some(ReadFormat::Auto | ReadFormat::Schema) => {}
     }
     let is_decoded = serde_for(coders, topic, part, wanted).is_some();
@@ -144,7 +144,7 @@ async fn show_part_for_line(
             *shown = Rendered::text_or_base64(&stored);
         }
     }
-    shown
+    Ok(shown)
 }
 
 fn labelled(shown: Vec<Rendered>, format: Format) -> Vec<Rendered> {
@@ -169,19 +169,26 @@ fn show_stored(part: Part, wanted: Option<ReadFormat>, stored: &[u8]) -> Rendere
     shown
 }
 
-async fn decode(coders: &Coders, bound: &Bound, stored: Vec<Option<Bytes>>) -> Vec<Rendered> {
+async fn decode(
+    coders: &Coders,
+    bound: &Bound,
+    stored: Vec<Option<Bytes>>,
+) -> Result<Vec<Rendered>, PluginUnavailable> {
     let items: Vec<Bytes> = stored.iter().flatten().cloned().collect();
     if items.is_empty() {
-        return stored.iter().map(|_| Rendered::default()).collect();
+        return Ok(stored.iter().map(|_| Rendered::default()).collect());
     }
-    let mut answers = coders.decode(bound, items).await.map(Vec::into_iter);
+    let mut answers = match coders.decode(bound, items).await {
+        Err(error) if error.is_temporary => return Err(error),
+        answers => answers.map(Vec::into_iter),
+    };
     let mut show_next = |stored: Bytes| match answers.as_mut().map(Iterator::next) {
         Ok(Some(answer)) => show(&stored, answer),
         Ok(None) => Rendered::bytes(&stored, "the serde returned no result".to_owned()),
         Err(error) => Rendered::unchecked(&stored, error.to_string()),
     };
     let shown = stored.into_iter().map(|it| it.map(&mut show_next).unwrap_or_default());
-    shown.collect()
+    Ok(shown.collect())
 }
 
 fn show(stored: &Bytes, decoded: Result<Datum, ItemError>) -> Rendered {

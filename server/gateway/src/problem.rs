@@ -377,7 +377,7 @@ impl From<read::Error> for Problem {
             read::Error::Registry(problem) => problem.clone(),
             E::Invalid(detail) => Problem::invalid(detail),
             E::InvalidFilter(_) => new(StatusCode::BAD_REQUEST, "invalid_filter").of_field("filter"),
-            E::SerdeUnavailable(_) => new(StatusCode::SERVICE_UNAVAILABLE, "plugin_unavailable"),
+            E::SerdeUnavailable(_) => new(StatusCode::SERVICE_UNAVAILABLE, "plugin_unavailable").retryable(),
             E::UnknownPartition(_) => new(StatusCode::NOT_FOUND, "unknown_partition"),
             E::ForeignCursor(_) => new(StatusCode::CONFLICT, "topic_replaced"),
             E::TopicReplaced(_) => new(StatusCode::GONE, "topic_replaced"),

@@ -18,7 +18,7 @@ use model::{Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::measurements::{Measurement, SeriesName};
 use plugin::running::DeploymentError;
 use plugin::serde::{Datum, Part};
-use plugin::{Batch, BatchBuilder, Digest, Partitioner, Serde, TopicPlugins, Trap, Validator};
+use plugin::{Batch, BatchBuilder, Digest, ModuleError, Partitioner, Serde, TopicPlugins, Trap, Validator};
 use tokio::sync::Semaphore;
 
 use crate::error::blocking;
@@ -140,6 +140,8 @@ pub struct PluginUnavailable {
     topic: TopicName,
     role: Role,
     reason: String,
+    /// Whether the cause is outside the plugin, such as a lack of memory.
+    pub is_temporary: bool,
 }
 
 impl Coders {
@@ -229,6 +231,7 @@ impl Coders {
                 topic: bound.topic.clone(),
                 role: bound.role,
                 reason: "this node is still loading the module".to_owned(),
+                is_temporary: true,
             });
         }
 
@@ -241,7 +244,12 @@ impl Coders {
             let _held = (permit, turn);
             pool.with(&plugins, work)
         });
-        let reason = match done.await {
+        let done = done.await;
+        let is_temporary = matches!(
+            done,
+            Ok(Ok(Err(_)) | Err(DeploymentError::Module(ModuleError::Unavailable(_))))
+        );
+        let reason = match done {
             Ok(Ok(Ok(answer))) => return Ok(answer),
             Ok(Ok(Err(trap))) => trap.reason,
             Ok(Err(error)) => error.to_string(),
@@ -251,6 +259,7 @@ impl Coders {
             topic: bound.topic.clone(),
             role: bound.role,
             reason,
+            is_temporary,
         })
     }
 }

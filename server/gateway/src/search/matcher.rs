@@ -41,7 +41,7 @@ pub(crate) struct Conditions {
     pub(crate) until: Option<Timestamp>,
     pub(crate) key_format: Option<ReadFormat>,
     pub(crate) value_format: Option<ReadFormat>,
-    /// Whether a serde that cannot run fails the search. Otherwise that counts as an error of each record.
+    /// Whether a serde that refuses to start fails the search. Otherwise that counts as an error of each record.
     pub(crate) needs_serdes: bool,
 }
 
@@ -243,7 +243,8 @@ async fn decoded(
     let stored = records
         .iter()
         .map(|it| if part == Part::Key { &it.key } else { &it.value });
-    let mut shown = show_part(coders, topic, part, None, stored.cloned().collect()).await;
+    let shown = show_part(coders, topic, part, None, stored.cloned().collect()).await;
+    let mut shown = shown.map_err(|error| Error::SerdeUnavailable(error.to_string()))?;
 
     match shown.iter().position(|part| part.is_unchecked) {
         Some(0) if wanted.needs_serdes => {

@@ -323,6 +323,7 @@ impl Round {
                 topic: bound.topic.clone(),
                 role: bound.role,
                 reason: format!("it adds over {mebibytes} MiB to a batch; bind one that writes less"),
+                is_temporary: false,
             });
         }
         Ok(())
