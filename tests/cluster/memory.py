@@ -44,6 +44,22 @@ pipelines:
             export default () => (hoard ??= new Uint8Array(25 << 20)).length;
     to: NAME-out
 """
+HOARDING_SERDE = """
+import { serde } from "millstream";
+let hoard;
+export default serde({ name: "hoarding", encode: String, decode: () => (hoard ??= new Uint8Array(25 << 20)).length });
+"""
+# The readers of the repartition topic wait for all its writers, which take turns.
+COUNTS = """
+pipelines:
+  counts:
+    from: backlog
+    start: earliest
+    steps:
+      - key: string(value.id % 10)
+      - aggregate: { window: { type: tumbling, size: 1m }, emit: final, fields: { rows: count() } }
+    to: counted
+"""
 LOOKUP = """
 topics:
   orders: { partitions: 1 }
@@ -81,14 +97,20 @@ def large_batch(records=BATCH_RECORDS):
     return wire.batch_of([(None, json.dumps(chance.randbytes(490).hex()).encode()) for _ in range(records)])
 
 
-def create(node, topic, partitions, batch=None, configs=None):
-    """Each partition gets `batch`."""
+def compressed_batch(records=BATCH_RECORDS):
+    """A thousand records have 1 MB, and take about 8 kB."""
+    values = (json.dumps({"id": number, "text": "served from the cache; " * 42}).encode() for number in range(records))
+    return wire.batch_of([(None, value) for value in values], is_compressed=True)
+
+
+def create(node, topic, partitions, batch=None, configs=None, copies=1):
+    """Each partition gets `copies` of `batch`."""
     node.api("POST", "topics", {"name": topic, "partitions": partitions, "configs": configs or {}})
     for partition in range(partitions):
         until_equal(0, lambda: end_offset(node, topic, partition), "the end of a new partition")
     if batch:
         with contextlib.closing(wire.Connection(node.port)) as connection:
-            for partition in range(partitions):
+            for partition in [*range(partitions)] * copies:
                 connection.produce(topic, partition, batch)
 
 
@@ -210,6 +232,45 @@ def clients_that_do_not_read_their_pages_give_way_and_slow_streams_stay_open(clu
     await_release(node, "http_responses")
 
 
+@scenario
+def http_readers_decompress_only_what_fits(cluster, _admin):
+    node, ports = start_node(cluster, 64)
+    create(node, "backlog", 100, compressed_batch())
+    create(node, "large", 1, wire.batch_of([(None, json.dumps("x" * 900_000).encode())], is_compressed=True), copies=60)
+    create(node, "dense", 1, wire.batch_of([(None, json.dumps("x" * 20_000).encode())] * 100, is_compressed=True))
+    before = resident_mib(node)
+
+    assert all(Crowd(ports, Clients.slow_stream, 150, "dense", 1).finish())
+
+    def export_and_receive(number):
+        equal(200, node.request("GET", "topics/large/export?limit=1")[0], "the status of an export")
+        request = {"topic": "backlog", "limit": 10_000}
+        until(lambda: node.api("POST", f"queues/queue-{number}/receive", request)["records"], "the queue has records")
+
+    with concurrent.futures.ThreadPoolExecutor(12) as threads:
+        list(threads.map(export_and_receive, range(12)))
+    expect_growth_below(128, node, before)
+
+
+@scenario
+def tasks_with_a_compressed_backlog_take_turns_and_count_each_record_once(cluster, _admin):
+    node, _ = start_node(cluster, 64)
+    pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: node)
+    create(node, "backlog", 40, compressed_batch(), copies=4)
+    before = resident_mib(node)
+
+    pipelines.apply(COUNTS)
+    pipelines.wait("counts", "has begun", lambda status: status["steps"][0]["received"] > 0)
+    expect_growth_below(128, node, before)
+    node.kill()
+    node.start()
+
+    pipelines.settle("counts")
+    pipelines.command("pipeline", "close-windows", "counts")
+    equal([16_000] * 10, [value["rows"] for _, value, _ in pipelines.read("counted")["counted"]], "the counts")
+    expect_growth_below(128, node, before)
+
+
 def waiting_workers(node, ports, count):
     create(node, "jobs", 1)
     until_equal(200, lambda: node.request("POST", "queues/mailers/receive", {"topic": "jobs", "wait": 0})[0], "a first receive")
@@ -250,6 +311,11 @@ def a_script_and_a_lookup_table_wait_for_memory_and_lose_nothing(cluster, _admin
     def await_complaint(name):
         pipelines.wait(name, "names the budget", lambda status: "millstream.memory.bytes" in str(status))
 
+    create(node, "coded", 1, wire.batch(b"1"))
+    serde = cluster.directory / "serde.js"
+    serde.write_text(HOARDING_SERDE)
+    pipelines.command("wasm", "bind", "coded", "--value-serde", serde)
+
     # Only one of the scripts fits, so the idle one must give way.
     for name in ("first", "second"):
         pipelines.apply(HOARDER.replace("NAME", name))
@@ -269,8 +335,15 @@ def a_script_and_a_lookup_table_wait_for_memory_and_lose_nothing(cluster, _admin
 
     send("first-in", 2)
     await_complaint("first")
+    for read in ("records?from=earliest", "search?filter=value%3E0", "export", "export?values=true"):
+        equal(503, node.request("GET", f"topics/coded/{read}")[0], f"the status of {read}")
+    receive = ("POST", "queues/decoders/receive", {"topic": "coded"})
+    until(lambda: str(node.request(*receive)), "the queue names the budget", lambda answer: "plugin_unavailable" in answer)
+
     pipelines.api("DELETE", "pipelines/supplied")
     await_results("first-out", 2)
+    [job] = until(lambda: node.api(*receive)["records"], "the queue has its record")
+    equal([25 << 20, 1], [job["value"], job["delivery_count"]], "the value and its deliveries")
 
 
 @extended_scenario

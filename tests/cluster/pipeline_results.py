@@ -80,6 +80,12 @@ def kills_on_one_node(cluster, _admin):
 
 
 @extended_scenario
+def kills_on_a_node_whose_tasks_must_take_turns(cluster, _admin):
+    [node] = cluster.form(combined=1, settings=ONE_NODE | {"millstream.memory.bytes": 64 << 20})
+    killed(cluster, Pipelines(cluster.directory, cluster.bootstrap, lambda: node), flights_one_in=1, victims=[node] * 2)
+
+
+@extended_scenario
 def live_on_three_nodes(cluster, _admin):
     live(on_nodes(cluster, 3))
 

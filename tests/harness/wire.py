@@ -1,9 +1,10 @@
 """A minimal Kafka client for tests that control the connection and the bytes of each batch.
 
-Batches are uncompressed and follow KIP-98. Requests use the oldest versions that Apache Kafka 4 supports.
+Batches follow KIP-98. Requests use the oldest versions that Apache Kafka 4 supports.
 """
 
 import dataclasses
+import gzip
 import socket
 import struct
 import time
@@ -59,11 +60,13 @@ def batch(value, key=None):
     return batch_of([(key, value)])
 
 
-def batch_of(records, producer=(-1, -1, -1), timestamp=None):
+def batch_of(records, producer=(-1, -1, -1), timestamp=None, is_compressed=False):
     """A batch of records (key, value); the producer's id, epoch and first sequence make it idempotent."""
     body = b"".join(_record(number, key, value) for number, (key, value) in enumerate(records))
+    if is_compressed:
+        body = gzip.compress(body)
     now = timestamp or int(time.time() * 1000)
-    checked = struct.pack(">hiqqqhii", 0, len(records) - 1, now, now, *producer, len(records)) + body
+    checked = struct.pack(">hiqqqhii", is_compressed, len(records) - 1, now, now, *producer, len(records)) + body
     after_length = struct.pack(">ibI", -1, 2, crc32c(checked)) + checked
     return struct.pack(">qi", 0, len(after_length)) + after_length
 

@@ -83,7 +83,8 @@ impl Isolation {
 #[derive(Clone, Debug)]
 pub struct FetchLimits {
     pub records_max: usize,
-    /// Measured in stored batch bytes. The first batch is returned even if it is larger.
+    /// Measured in stored batch bytes. The first batch is returned even if it is larger. Batches that are compressed
+    /// well may fill less of it.
     pub bytes_max: usize,
     pub wait: Duration,
     pub isolation: Isolation,

@@ -26,7 +26,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::admin::answer_of;
 use crate::clock::wire_millis;
-use crate::fetcher::decode::{DECODED_BYTES_MAX, Decoding, record_bytes};
+use crate::fetcher::decode::{Decoding, record_bytes};
 use crate::{Boxed, CallContext, Client, Error, Target, Topic};
 
 pub use protocol::share::AcknowledgeType;
@@ -70,20 +70,26 @@ pub struct LockedRecord {
 }
 
 impl Queue {
-    /// Locks available records at the first leader that has any. The first use of a topic creates the group.
+    /// Locks available records at the first leader that has any. The first use of a topic creates the group. The records
+    /// end with the batch that exceeds `bytes_max` after decompression.
     ///
     /// # Errors
     /// If the topic cannot be read at all, or GROUP_ID_NOT_FOUND if the name belongs to another kind of group.
-    pub fn receive(&self, topic: &TopicName, records_max: usize) -> Boxed<'static, Result<Received, Error>> {
+    pub fn receive(
+        &self,
+        topic: &TopicName,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Boxed<'static, Result<Received, Error>> {
         let (queue, name) = (self.clone(), topic.clone());
         let task = tokio::spawn(part_of_request(async move {
             queue.client.authorize(&queue.context, Operation::Read, &name)?;
             let topic = queue.client.describe_topic(&queue.context, &name).await?;
-            let mut received = queue.ask_leaders(&topic, records_max).await;
+            let mut received = queue.ask_leaders(&topic, records_max, bytes_max).await;
             if received.failures.values().any(lacks_state) {
                 if received.records.is_empty() {
                     queue.initialize(&topic).await?;
-                    received = queue.ask_leaders(&topic, records_max).await;
+                    received = queue.ask_leaders(&topic, records_max, bytes_max).await;
                 } else {
                     // The locks are running out. If this fails, the next receive tries again.
                     tokio::spawn(async move { queue.initialize(&topic).await });
@@ -123,7 +129,7 @@ impl Queue {
         })
     }
 
-    async fn ask_leaders(&self, topic: &Topic, records_max: usize) -> Received {
+    async fn ask_leaders(&self, topic: &Topic, records_max: usize, bytes_max: usize) -> Received {
         let (mut received, member) = (Received::default(), new_member());
         received.queue = Some(self.clone());
         let mut by_leader = BTreeMap::<_, Vec<_>>::new();
@@ -149,12 +155,13 @@ impl Queue {
                     self.probe(leader, request.clone()).await?;
                 }
                 request.max_records = i32::try_from(records_max).unwrap_or(i32::MAX);
+                request.max_bytes = i32::try_from(bytes_max).unwrap_or(i32::MAX).clamp(1, RECEIVE_BYTES_MAX);
                 request.batch_size = request.max_records;
                 self.fetch(leader, request).await
             };
             match fetched.await {
                 Ok(response) => {
-                    let undelivered = received.add(topic, member, &response);
+                    let undelivered = received.add(topic, member, &response, bytes_max.max(1));
                     // If this fails, these offsets come again when their locks expire.
                     let _ = self.acknowledge(&undelivered).await;
                 }
@@ -258,15 +265,21 @@ impl Queue {
             }
         }
         // This fixes the start offsets at all leaders, although the receive may end at the first.
-        self.ask_leaders(topic, 0).await;
+        self.ask_leaders(topic, 0, 0).await;
         Ok(())
     }
 }
 
 impl Received {
     /// Takes a leader's response. Returns the acknowledgements for the locked offsets that the caller does not get.
-    fn add(&mut self, topic: &Topic, member: Uuid, response: &ShareFetchResponse) -> Vec<(Receipt, AcknowledgeType)> {
-        let (mut undelivered, mut room_bytes) = (Vec::new(), DECODED_BYTES_MAX);
+    fn add(
+        &mut self,
+        topic: &Topic,
+        member: Uuid,
+        response: &ShareFetchResponse,
+        mut room_bytes: usize,
+    ) -> Vec<(Receipt, AcknowledgeType)> {
+        let mut undelivered = Vec::new();
         for row in response.responses.iter().flat_map(|it| &it.partitions) {
             let Some(index) = PartitionIndex::from_wire(row.partition_index) else {
                 continue;
@@ -277,7 +290,7 @@ impl Received {
                 partition: topic.name.partition(index),
                 offset,
             };
-            let (records, decoded_end) = match decode(topic, index, row, room_bytes.max(1)) {
+            let (records, decoded_end) = match decode(topic, index, row, room_bytes) {
                 Ok(decoded) => decoded,
                 Err(error) => {
                     self.failures.insert(index, error);

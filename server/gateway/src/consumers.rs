@@ -23,9 +23,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::{CallContext, Client};
+use memory::Turns;
 use tokio::sync::watch;
 
-use crate::turns::Turns;
+use crate::response_memory;
 use catalog::Catalog;
 use consumer::{Consumer, Lease};
 
@@ -59,7 +60,7 @@ impl Consumers {
         Consumers {
             running: watch::Sender::default(),
             catalog: Arc::default(),
-            fetches: Arc::new(Turns::new(FETCHES_MAX)),
+            fetches: Arc::new(response_memory::turns(FETCHES_MAX)),
             peers,
             client,
             stop,

@@ -58,7 +58,6 @@ mod stream_permit;
 mod streaming_produce;
 mod task_state;
 mod topic_rules;
-mod turns;
 mod web_ui;
 
 #[cfg(test)]

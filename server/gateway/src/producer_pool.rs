@@ -14,12 +14,12 @@ use std::time::Duration;
 
 use client::{CallContext, Client, ProducerOptions, TransactionError, TransactionalProducer};
 use futures_util::future::join_all;
+use memory::SubjectLimit;
 use model::{BrokerId, ErrorCode};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::problem::Problem;
-use crate::turns::SubjectLimit;
 
 /// Maximum concurrent atomic writes on one node.
 const PRODUCERS_MAX: u32 = 512;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use client::admin::{ListedOffset, OffsetSpec};
 use client::{CallContext, Chunk, Client, Isolation, Start, Tail, TailOptions};
-use memory::Purpose;
+use memory::{Purpose, SubjectLimit, Turns};
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use monitor::Monitor;
@@ -23,7 +23,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, TopicMark, number};
 use crate::response_memory;
 use crate::shutdown::stopped;
-use crate::turns::{SubjectLimit, Turns};
 pub(crate) use error::Error;
 
 /// Maximum reads that collect records concurrently.
@@ -186,8 +185,8 @@ impl Reads {
         Reads {
             client,
             monitor,
-            turns: Turns::new(READS_MAX),
-            queue_turns: Turns::new(QUEUE_READS_MAX),
+            turns: response_memory::turns(READS_MAX),
+            queue_turns: response_memory::turns(QUEUE_READS_MAX),
             queue_watchers: SubjectLimit::new(QUEUE_WATCHERS_MAX),
             waiting: Arc::new(Semaphore::new(waiting_max)),
             stop,
@@ -543,6 +542,8 @@ impl<'a> Reader<'a> {
             let mut gathering = PageBuilder::new(cursor, limit);
             let gathered = timeout(GATHER_WAIT_MAX, gathering.take_all(&mut tail)).await;
             gathered.map_err(|_| Error::Timeout)??;
+            // Other reads may have made large responses since this turn began. The tail pays for the last records meanwhile.
+            response_memory::await_room().await;
             gathering.merge()
         };
         if !there.records.is_empty() || wait.is_zero() {

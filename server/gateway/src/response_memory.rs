@@ -16,7 +16,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream::{StreamExt, unfold};
 use hyper::body::{Frame, SizeHint};
-use memory::{Account, Charge, Purpose};
+use memory::{Account, Charge, Purpose, Turns};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -33,6 +33,7 @@ const SMALL_PIECES_DIVISOR: usize = 8;
 const TEXT_FACTOR_MAX: usize = 4;
 /// While reads wait for memory, a client must take a response, or a large piece of a stream, within this time.
 const UNSENT_MAX: Duration = Duration::from_secs(5);
+const TURN_STALLED_AFTER: Duration = Duration::from_secs(1);
 
 /// The charged pieces that one connection has not written yet.
 #[derive(Clone, Debug, Default)]
@@ -77,6 +78,11 @@ pub(crate) fn piece_bytes() -> usize {
 /// Call it before records are turned into a response.
 pub(crate) async fn await_room() {
     account().charge(0).await_set(PAGE_BYTES_MIN).await;
+}
+
+/// For requests that read records. A turn begins only when there is room for another response.
+pub(crate) fn turns(working_max: usize) -> Turns {
+    Turns::new(working_max, TURN_STALLED_AFTER).needing_room(account(), PAGE_BYTES_MIN)
 }
 
 fn account() -> Account {

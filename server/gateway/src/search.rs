@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use client::Isolation;
 use client::admin::OffsetSpec;
+use memory::Turns;
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId};
 use processors::coders::Coders;
@@ -28,7 +29,6 @@ use utoipa::ToSchema;
 use crate::cursor::{Epochs, Positions, TopicMark};
 use crate::read::{Cursor, Error, From, Reader};
 use crate::response_memory;
-use crate::turns::Turns;
 pub(crate) use matcher::{Conditions, Matcher};
 use scan::{PartitionScan, Room};
 
@@ -288,7 +288,7 @@ impl Searches {
         Searches {
             coders,
             exported_keys: Arc::new(Semaphore::new(EXPORTED_KEYS_MAX)),
-            pages: Turns::new(PAGES_MAX),
+            pages: response_memory::turns(PAGES_MAX),
             threads: Arc::new(Semaphore::new(cores.div_ceil(2))),
         }
     }

@@ -103,14 +103,14 @@ mod tests {
     fn a_refused_charge_keeps_its_size_and_can_always_shrink() {
         static BUDGET: Budget = Budget::new(32 << 20);
         let mut table = BUDGET.account(Purpose::LookupTables).charge(0);
-        table.try_set(20 << 20).unwrap();
+        table.try_set(16 << 20).unwrap();
 
-        let refusal = table.try_set(21 << 20).unwrap_err().to_string();
+        let refusal = table.try_set(17 << 20).unwrap_err().to_string();
         assert!(refusal.contains("32 MiB"), "{refusal}");
-        assert_eq!(table.account().used_bytes(), 20 << 20);
+        assert_eq!(table.account().used_bytes(), 16 << 20);
 
         let _connections = BUDGET.account(Purpose::Connections).charge(30 << 20);
-        table.try_set(19 << 20).unwrap();
+        table.try_set(15 << 20).unwrap();
     }
 
     #[test]

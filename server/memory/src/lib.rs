@@ -6,7 +6,9 @@
 mod budget;
 mod charge;
 mod purpose;
+mod turns;
 
 pub use budget::{Account, Budget};
 pub use charge::{Charge, Shortage};
 pub use purpose::Purpose;
+pub use turns::{SubjectLimit, Turn, Turns};

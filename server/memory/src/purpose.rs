@@ -61,9 +61,9 @@ impl Purpose {
         match self {
             Purpose::KafkaRequests | Purpose::HttpResponses => limit_bytes / 8,
             Purpose::KafkaResponses | Purpose::HttpReads => READ_RECORDS_BYTES_MAX.min(limit_bytes / 8),
-            Purpose::Connections | Purpose::HttpBodies | Purpose::Caches | Purpose::LookupTables | Purpose::Plugins => {
-                limit_bytes
-            }
+            // A table stays, so a script behind its lookup would wait forever if the table took all.
+            Purpose::LookupTables => limit_bytes / 2,
+            Purpose::Connections | Purpose::HttpBodies | Purpose::Caches | Purpose::Plugins => limit_bytes,
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use config::BrokerSettings;
 use plugin::{Host, Module, ModuleError, ModuleLimits};
@@ -48,8 +47,8 @@ impl Host for LazyHost {
         wasm::program_of(module)
     }
 
-    fn free_idle_instances(&self, unused_min: Duration, is_enough: &dyn Fn() -> bool) {
-        wasm::free_idle_instances(unused_min, is_enough);
+    fn free_idle_instances(&self, is_enough: &dyn Fn() -> bool) {
+        wasm::free_idle_instances(is_enough);
     }
 
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {

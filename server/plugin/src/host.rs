@@ -369,8 +369,8 @@ pub trait Host: Send + Sync {
         None
     }
 
-    /// Frees the instances that have had no call for `unused_min`, until `is_enough`. Each starts again at its next call.
-    fn free_idle_instances(&self, _unused_min: Duration, _is_enough: &dyn Fn() -> bool) {}
+    /// Frees instances that are not in a call, until `is_enough`. Each starts again at its next call.
+    fn free_idle_instances(&self, _is_enough: &dyn Fn() -> bool) {}
 }
 
 /// A module that can be run.

@@ -39,6 +39,7 @@ mod tables;
 pub(crate) mod tests;
 mod topic_plugins;
 mod transactions;
+mod turns;
 mod upstream;
 
 pub(crate) use board::TaskBoard;

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::Thread;
-use std::time::Duration;
 
 use plugin::host::{Digest, Host, Module, ModuleError, ModuleLimits};
 use wasmtime::Config;
@@ -93,8 +92,8 @@ impl Host for Engine {
         crate::program_of(module)
     }
 
-    fn free_idle_instances(&self, unused_min: Duration, is_enough: &dyn Fn() -> bool) {
-        crate::free_idle_instances(unused_min, is_enough);
+    fn free_idle_instances(&self, is_enough: &dyn Fn() -> bool) {
+        crate::free_idle_instances(is_enough);
     }
 
     fn load(&self, module: &[u8]) -> Result<Arc<dyn Module>, ModuleError> {

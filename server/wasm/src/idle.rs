@@ -4,7 +4,7 @@
 //! plugins, and the others would wait forever.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use wasmtime::Store;
 
@@ -44,8 +44,8 @@ impl IdleStore {
     }
 }
 
-/// Frees the instances that have had no call for `unused_min`, the longest unused first, until `is_enough`.
-pub fn free_idle_instances(unused_min: Duration, is_enough: &dyn Fn() -> bool) {
+/// Frees instances that are not in a call, the longest unused first, until `is_enough`.
+pub fn free_idle_instances(is_enough: &dyn Fn() -> bool) {
     if is_enough() {
         return;
     }
@@ -53,7 +53,7 @@ pub fn free_idle_instances(unused_min: Duration, is_enough: &dyn Fn() -> bool) {
     let mut slots = Vec::from_iter(lock(&SLOTS).iter().filter_map(Weak::upgrade));
     slots.sort_by_cached_key(|slot| lock(slot).as_ref().map(|parked| parked.since));
     for slot in slots {
-        let parked = lock(&slot).take_if(|parked| parked.since.elapsed() >= unused_min);
+        let parked = lock(&slot).take();
         drop(parked);
         if is_enough() {
             return;

@@ -1,7 +1,5 @@
 //! Resource limits per instance.
 
-use std::time::Duration;
-
 use memory::{Account, Charge};
 use wasmtime::ResourceLimiter;
 
@@ -90,7 +88,7 @@ impl ResourceLimiter for Limiter {
                 added
             };
             let account = charge.account();
-            idle::free_idle_instances(Duration::ZERO, &|| account.room_bytes() >= charged);
+            idle::free_idle_instances(&|| account.room_bytes() >= charged);
             charge.try_set(charge.bytes() + charged)?;
         }
         self.memory_bytes = wanted;

@@ -13,7 +13,9 @@ use super::{BATCH_DECOMPRESSED, FetchLimits, Isolation};
 use crate::Error;
 
 /// The limit on the decoded size of one read. The batch that crosses it is still decoded completely.
-pub(crate) const DECODED_BYTES_MAX: usize = 64 * 1024 * 1024;
+const DECODED_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// A read decompresses about this many times the bytes that it has asked for. Repetitive JSON expands fifty times.
+const EXPANSION_MAX: usize = 4;
 /// How far a batch's record count is trusted for reserving memory.
 const RESERVED_RECORDS_MAX: usize = 8192;
 
@@ -37,6 +39,7 @@ impl PartitionAnswer {
         limits: &FetchLimits,
     ) -> Result<Decoded, Error> {
         let mut decoding = self.decoding(position, limits.isolation);
+        decoding.content_bytes_max = limits.bytes_max.saturating_mul(EXPANSION_MAX);
         let read = decoding.part(limits.records_max, DECODED_BYTES_MAX);
         read.map_err(|damage| damage.of(partition))
     }
@@ -100,12 +103,15 @@ pub(crate) fn record_bytes(record: &Record) -> usize {
 
 /// Decodes batches until the input ends. A truncated last batch is left for the next fetch. A corrupt batch also ends
 /// decoding, and is an error if nothing was decoded before it.
+#[derive(Clone)]
 pub(crate) struct Decoding<'a> {
     bytes: &'a Bytes,
     batches: Batches<'a>,
     filter: AbortFilter<'a>,
     position: Offset,
     is_over: bool,
+    /// A part ends with the batch whose keys, values and headers exceed this.
+    content_bytes_max: usize,
 }
 
 impl<'a> Decoding<'a> {
@@ -116,6 +122,7 @@ impl<'a> Decoding<'a> {
             filter: AbortFilter::new(aborted),
             position,
             is_over: false,
+            content_bytes_max: usize::MAX,
         }
     }
 
@@ -141,6 +148,7 @@ impl<'a> Decoding<'a> {
         let mut decoded_bytes = 0;
         while decoded.records.len() < records_max && decoded_bytes < bytes_max {
             match self.batch(position, records_max, &mut decoded, &mut decoded_bytes) {
+                Ok(true) if decoded_bytes - size_of_val(&*decoded.records) > self.content_bytes_max => break,
                 Ok(true) => {}
                 Ok(false) => {
                     self.is_over = true;
@@ -227,6 +235,7 @@ fn take_records(
 
 /// Filters out control batches and aborted transactions, each from its first offset to its abort marker (KIP-98). It needs no
 /// state from earlier fetches: each response lists all aborted transactions that overlap it.
+#[derive(Clone)]
 struct AbortFilter<'a> {
     /// By descending first offset.
     coming: Vec<&'a AbortedTransaction>,

@@ -9,6 +9,7 @@
 //! [`WAITING_BYTES_MAX`], or one larger chunk. One response per leader is buffered in addition.
 //!
 //! A response's size is known only when it arrives. If the memory budget has no room for it, it is dropped and fetched again later.
+//! The same goes for the records of compressed batches, which are decoded again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,11 +18,11 @@ use std::time::Duration;
 use memory::{Account, Charge};
 use model::record_batch::Record;
 use model::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{MutexGuard, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
-use super::decode::{Decoded, record_bytes};
+use super::decode::{CorruptBatch, Decoded, Decoding, record_bytes};
 use super::fetch::{PartitionAnswer, PartitionFetch};
 use super::{FetchLimits, Isolation, Start, refuses_position};
 use crate::Boxed;
@@ -38,6 +39,8 @@ pub(super) const WAITING_BYTES_MAX: u32 = 256 * 1024;
 const FETCH_ROOM_BYTES: u32 = WAITING_BYTES_MAX / 2;
 /// A response of this size never waits for memory, so readers of a quiet topic do not wait behind those with a backlog.
 const GRANTED_BYTES_MAX: usize = 4 * 1024;
+/// The same for decoded records, which may also be twice as large as their response.
+const GRANTED_DECODED_BYTES_MAX: usize = 32 * 1024;
 /// How many partitions one tail may read.
 const PARTITIONS_MAX: usize = 10_000;
 /// The backoff for a partition after a transient error.
@@ -119,14 +122,51 @@ impl Chunk {
 struct Waiting {
     chunk: Result<Chunk, Error>,
     _room: Option<OwnedSemaphorePermit>,
-    memory: Option<ChunkMemory>,
+    memory: Option<Arc<ChunkMemory>>,
 }
 
 /// A chunk's records are slices of a response, or of a batch that was decompressed from it.
-#[derive(Clone)]
 struct ChunkMemory {
-    _response: Arc<Charge>,
-    _decoded: Arc<Charge>,
+    response: Arc<Charge>,
+    decoded: Charge,
+    overdraft: Option<MutexGuard<'static, ()>>,
+}
+
+impl ChunkMemory {
+    fn new(response: &Arc<Charge>) -> Self {
+        ChunkMemory {
+            response: response.clone(),
+            decoded: response.account().charge(0),
+            overdraft: None,
+        }
+    }
+
+    /// Decodes the next part of the response, and pays for its records.
+    async fn decode(&mut self, decoding: &mut Decoding<'_>) -> Result<Decoded, CorruptBatch> {
+        let mut before = decoding.clone();
+        let mut part = next_part(decoding)?;
+        let size_bytes = part.records.iter().map(record_bytes).sum();
+
+        let is_granted = size_bytes <= GRANTED_DECODED_BYTES_MAX.max(2 * self.response.bytes());
+        if !is_granted && self.decoded.try_set(size_bytes).is_err() {
+            drop(part);
+            // The responses of those who wait here may fill the account.
+            let account = self.decoded.account();
+            tokio::select! {
+                biased;
+                () = self.decoded.await_set(size_bytes) => {}
+                overdraft = account.overdraft() => self.overdraft = Some(overdraft),
+            }
+            part = next_part(&mut before)?;
+        }
+
+        self.decoded.set(size_bytes);
+        Ok(part)
+    }
+}
+
+fn next_part(decoding: &mut Decoding<'_>) -> Result<Decoded, CorruptBatch> {
+    decoding.part(usize::MAX, FETCH_ROOM_BYTES as usize)
 }
 
 /// A continuous read. It stops when dropped.
@@ -134,7 +174,7 @@ pub struct Tail {
     chunks: mpsc::Receiver<Waiting>,
     task: JoinHandle<()>,
     /// That of the chunk which the reader has.
-    memory: Option<ChunkMemory>,
+    memory: Option<Arc<ChunkMemory>>,
 }
 
 impl Drop for Tail {
@@ -485,18 +525,19 @@ impl Driver {
         let end = reading.end.max(answer.end);
         let mut decoding = answer.decoding(reading.position, self.options.isolation);
         while !decoding.is_over() {
-            let part = decoding.part(usize::MAX, FETCH_ROOM_BYTES as usize);
+            let mut memory = response_memory.map(ChunkMemory::new);
+            let part = match &mut memory {
+                Some(memory) => memory.decode(&mut decoding).await,
+                None => next_part(&mut decoding),
+            };
             let mut part = part.map_err(|damage| damage.of(partition))?;
             let epoch = reading.epoch.max(part.epoch);
             part.epoch = epoch;
             let is_at_end = part.next >= end;
             let has_news = part.next > reading.position || (is_at_end && !reading.was_at_end);
             if has_news {
-                let memory = response_memory.map(|response| ChunkMemory {
-                    _response: response.clone(),
-                    _decoded: Arc::new(response.account().charge(part.records.iter().map(record_bytes).sum())),
-                });
-                self.hand_out_part(partition, part, end, answer, memory).await;
+                self.hand_out_part(partition, part, end, answer, memory.map(Arc::new))
+                    .await;
             }
             reading = ReadState {
                 position: decoding.position(),
@@ -515,7 +556,7 @@ impl Driver {
         part: Decoded,
         end: Offset,
         answer: &PartitionAnswer,
-        memory: Option<ChunkMemory>,
+        memory: Option<Arc<ChunkMemory>>,
     ) {
         let records_max = self.options.records_max.max(1);
         let Decoded {
@@ -545,7 +586,7 @@ impl Driver {
     }
 
     /// Queues a chunk once there is space.
-    async fn send(&self, chunk: Chunk, memory: Option<ChunkMemory>) {
+    async fn send(&self, chunk: Chunk, memory: Option<Arc<ChunkMemory>>) {
         let size_bytes = u32::try_from(chunk.size_bytes()).unwrap_or(u32::MAX);
         let room = self.room.clone();
         let room = room.acquire_many_owned(size_bytes.min(WAITING_BYTES_MAX)).await;

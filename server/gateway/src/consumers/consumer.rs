@@ -10,6 +10,7 @@ use std::time::Duration;
 use client::admin::OffsetSpec;
 use client::group_member::{Commit, Membership};
 use client::{CallContext, Client, Start};
+use memory::Turns;
 use model::{ErrorCode, Gather, TopicName, TopicPartition};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -20,7 +21,6 @@ use super::last_page::{Fate, LastPage};
 use super::progress::{Offsets, Progress};
 use super::reading::Page;
 use super::source::Source;
-use crate::turns::Turns;
 
 /// How long a request other than a read waits for a rebalance.
 pub(super) const REBALANCE_WAIT_MAX: Duration = Duration::from_secs(30);

@@ -26,6 +26,7 @@ use crate::fields::{self, parsed};
 use crate::format::ReadFormat;
 use crate::gateway::Gateway;
 use crate::problem::Problem;
+use crate::response_memory;
 use crate::shutdown::stopped;
 
 const LIMIT_DEFAULT: usize = 1;
@@ -37,6 +38,8 @@ const RETRY_WAIT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// A waiting receive looks for new partitions and leaders this often.
 const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(2);
+/// The records of one response, after decompression.
+const RECEIVED_BYTES_MAX: usize = 64 << 20;
 /// Each record wakes all watching receives, and most of them get nothing.
 const ROUND_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
@@ -193,16 +196,20 @@ async fn lock_records(
     loop {
         let turn = gateway.reads.queue_turns.take(subject.clone()).await;
         pass.map(|it| it.check(gateway)).transpose()?;
-        let received = queue.receive(topic, limit).await.map_err(|error| match error.code() {
-            ErrorCode::GroupIdNotFound => {
-                let detail = format!(
-                    "group {} exists and is not a share group; give the queue another name",
-                    queue.group
-                );
-                Problem::conflict("not_a_queue", detail)
-            }
-            _ => Problem::from(error),
-        })?;
+        let bytes_max = response_memory::page_bytes(RECEIVED_BYTES_MAX);
+        let received = queue
+            .receive(topic, limit, bytes_max)
+            .await
+            .map_err(|error| match error.code() {
+                ErrorCode::GroupIdNotFound => {
+                    let detail = format!(
+                        "group {} exists and is not a share group; give the queue another name",
+                        queue.group
+                    );
+                    Problem::conflict("not_a_queue", detail)
+                }
+                _ => Problem::from(error),
+            })?;
         drop(turn);
         if !received.records.is_empty() {
             return Ok(received);

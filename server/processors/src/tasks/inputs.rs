@@ -23,6 +23,7 @@ use super::queries::Query;
 use super::rows::{Step, Steps};
 use super::run::{Halt, Job};
 use super::step_size::StepSize;
+use super::turns::{TaskTurn, need_turn};
 
 /// How long one fetch waits for new rows.
 const FETCH_WAIT: Duration = Duration::from_secs(5);
@@ -32,7 +33,10 @@ const FETCH_BYTES_MAX: usize = 256 << 10;
 const FETCH_RECORDS_MAX: usize = 65_536;
 
 /// What a task has fetched and not yet processed.
-pub(super) struct Inputs(Vec<Reader>);
+pub(super) struct Inputs {
+    readers: Vec<Reader>,
+    pub(super) turn: Option<TaskTurn>,
+}
 
 struct Reader {
     steps: Steps,
@@ -75,6 +79,8 @@ pub(super) enum Read {
     HeldBack,
     /// An input has reached a corrupt batch.
     Corrupt(String),
+    /// A large fetch was dropped, because other tasks have all turns.
+    NoTurn,
     Query(Query),
     /// A command or a request to close the windows has arrived.
     Interrupted,
@@ -96,15 +102,21 @@ impl Inputs {
         if readers.len() > 1 && matches!(task.options().time, TimeSource::Field(_)) {
             readers.iter_mut().for_each(|it| it.steps.look_past_tombstones());
         }
-        Inputs(readers)
+        Inputs { readers, turn: None }
+    }
+
+    /// Whether the next step needs no wait for producers or their transactions.
+    pub(super) fn has_backlog(&self) -> bool {
+        let has_rows = |reader: &Reader| reader.step.is_some() || reader.steps.has_more();
+        self.readers.iter().any(has_rows) && !self.readers.iter().any(Reader::holds_others_back)
     }
 
     pub(super) fn epochs(&self) -> Epochs {
-        [0, 1].map(|input| self.0.get(input)?.epoch)
+        [0, 1].map(|input| self.readers.get(input)?.epoch)
     }
 
     pub(super) fn report_gaps(&mut self, task: &mut Task) {
-        for (input, reader) in self.0.iter_mut().enumerate() {
+        for (input, reader) in self.readers.iter_mut().enumerate() {
             reader.gaps.drain(..).for_each(|gap| task.note_deleted(input, gap));
             if std::mem::take(&mut reader.is_compacted) {
                 task.note_compacted();
@@ -114,7 +126,7 @@ impl Inputs {
 
     /// Goes to where the reader of a repartition topic needs records.
     pub(super) fn follow(&mut self, task: &Task) {
-        let (reader, wanted) = (&mut self.0[0], task.read_position());
+        let (reader, wanted) = (&mut self.readers[0], task.read_position());
         reader.step.take_if(|step| !(step.start..step.next).contains(&wanted));
         if reader.step.is_none() && reader.steps.start() != wanted {
             (reader.steps, reader.stop) = (Steps::new(0, task.options().partition, wanted), None);
@@ -125,7 +137,7 @@ impl Inputs {
     pub(super) fn put_back(&mut self, steps: Vec<Step>, task: &Task) {
         for step in steps {
             let input = step.batch.input() as usize;
-            self.0[input].step = (task.positions()[input] < step.next).then_some(step);
+            self.readers[input].step = (task.positions()[input] < step.next).then_some(step);
         }
     }
 }
@@ -145,14 +157,15 @@ impl Job {
         }
         tokio::select! {
             biased;
-            read = self.fill(&mut inputs.0, deadline, size) => read,
+            read = self.fill(inputs, deadline, size) => read,
             query = self.entry.queries.next() => Ok(Read::Query(query)),
             () = self.next_closing_request(), if self.deployment.stage.is_some() => Ok(Read::Interrupted),
             changed = commands.changed() => changed.map(|()| Read::Interrupted).map_err(|_| Halt::Asked(None)),
         }
     }
 
-    async fn fill(&self, readers: &mut [Reader], deadline: Option<Monotonic>, size: &StepSize) -> Result<Read, Halt> {
+    async fn fill(&self, inputs: &mut Inputs, deadline: Option<Monotonic>, size: &StepSize) -> Result<Read, Halt> {
+        let Inputs { readers, turn } = inputs;
         let mut has_waited = false;
         // Each round adds rows to a step or finds an input at its end.
         loop {
@@ -164,7 +177,7 @@ impl Job {
                 .position(|reader| reader.step.is_none() && reader.stop.is_none());
             let has_rows = readers.iter().any(|reader| reader.step.is_some());
             let is_held_back = readers.iter().any(Reader::is_held_back);
-            let (input, fetched) = match (unknown, &*readers) {
+            let (input, fetched) = match (unknown, readers.as_slice()) {
                 (None, _) if has_rows && !readers.iter().any(Reader::holds_others_back) => {
                     return Ok(Read::Rows(
                         readers.iter_mut().filter_map(|reader| reader.step.take()).collect(),
@@ -173,6 +186,10 @@ impl Job {
                 (None, _) if has_waited => return Ok(if is_held_back { Read::HeldBack } else { Read::Idle }),
                 (Some(input), [_, _]) => (input, self.fetch(input, &readers[input], Duration::ZERO).await),
                 (_, waiting) => {
+                    if has_rows {
+                        // A transaction can stay open for minutes.
+                        *turn = None;
+                    }
                     has_waited = true;
                     let waited = self.wait_for_rows(waiting, deadline).await;
                     // A transaction may have begun in the other input meanwhile.
@@ -180,6 +197,17 @@ impl Job {
                     waited
                 }
             };
+            if let Ok(fetched) = &fetched
+                && turn.is_none()
+                && need_turn(&fetched.records)
+            {
+                *turn = self.free_turn();
+                if turn.is_none() {
+                    self.entry.set_end(input, fetched.high_watermark);
+                    return Ok(Read::NoTurn);
+                }
+            }
+
             match fetched {
                 Err(error) if error.code() == ErrorCode::CorruptMessage => {
                     // The rows before the batch get their results first.

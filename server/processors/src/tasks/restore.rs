@@ -11,6 +11,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use client::{FetchLimits, Fetched, Isolation, Start};
+use memory::Budget;
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -41,6 +42,9 @@ pub(super) const MODULE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const REPLACEMENT_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The maximum bytes per changelog fetch.
 const FETCH_BYTES_MAX: usize = 4 << 20;
+/// The readers of one repartition topic share this part of the memory budget for the records that wait for other writers.
+const WAITING_DIVISOR: usize = 8;
+const WAITING_BYTES_MIN: usize = 128 << 10;
 /// A commit must hold the largest pane. With a lower limit, valid rows would become dead letters.
 pub(super) const COMMIT_BYTES_MIN: usize = Limits::PANE_BYTES;
 
@@ -309,6 +313,10 @@ impl Job {
         options.limits.commit_bytes = self.commit_bytes_max().max(COMMIT_BYTES_MIN);
         options.limits.result_bytes = self.result_bytes;
         options.limits.pane_bytes = self.result_bytes.min(options.limits.commit_bytes);
+
+        let tasks = self.partition_count().max(1) as usize;
+        let share_bytes = Budget::of_process().limit_bytes() / WAITING_DIVISOR / tasks;
+        options.limits.waiting_bytes = share_bytes.clamp(WAITING_BYTES_MIN, options.limits.waiting_bytes);
         Ok(options)
     }
 
@@ -447,6 +455,7 @@ impl Job {
         while position < end {
             self.check_commands()?;
             self.entry.set_restored(Some((position, end)));
+            let _turn = self.parts.turns.take(self.changelog.topic.to_string()).await;
             let fetched = self.fetch_towards(&self.changelog, position, end, &limits).await?;
             // Compaction may have removed tombstones that the store has not seen. Closed windows would then stay in it.
             if from > Offset::ZERO && fetched.has_gaps(position) {

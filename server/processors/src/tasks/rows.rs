@@ -94,6 +94,10 @@ impl Steps {
         self.position
     }
 
+    pub(super) fn has_more(&self) -> bool {
+        self.has_backlog || self.records.len() > 0
+    }
+
     /// Takes a fetch that ended at `next`, of a partition that can be read up to `end`.
     pub(super) fn add(&mut self, records: Vec<Record>, next: Offset, end: Offset) {
         debug_assert_eq!(self.records.len(), 0, "the last fetch has been used");
@@ -140,6 +144,8 @@ impl Steps {
             }
             self.records.next();
         }
+        // An idle task would otherwise keep the room for its last fetch.
+        self.records = std::vec::IntoIter::default();
         self.position = self.position.max(self.fetched);
         // A step without rows moves the position past a gap, which should not wait for the next row.
         let waits = self.has_backlog && !self.builder.is_empty();

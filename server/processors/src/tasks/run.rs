@@ -71,7 +71,7 @@ pub(super) enum Halt {
 }
 
 /// A call into a task.
-enum Call {
+pub(super) enum Call {
     Rows(Arc<Vec<Step>>),
     Idle,
     HeldBack,
@@ -277,6 +277,10 @@ impl Job {
                 .is_ahead(&task)
                 .then_some(HOLD_INTERVAL)
                 .or_else(|| self.throttle());
+            // The tasks that this one waits for may need its turn.
+            if held.is_some() || task.awaits_closing() {
+                inputs.turn = None;
+            }
             task = match held {
                 Some(wait) => self.hold(task, wait.min(HOLD_INTERVAL), &mut size).await?,
                 None if task.awaits_closing() => self.await_closing(task, &mut size).await?,
@@ -287,7 +291,10 @@ impl Job {
                 task = self.commit_and_answer(task, query, &mut size).await?;
             }
             self.trim_input().await;
-            self.keep_pace(task.passed_time(), task.position(), size.rows()).await;
+            // Writers that wait for a turn cannot catch up.
+            let is_paced = inputs.turn.as_ref().is_none_or(|turn| !turn.has_waited);
+            let time = task.passed_time().filter(|_| is_paced);
+            self.keep_pace(time, task.position(), size.rows()).await;
         }
     }
 
@@ -350,13 +357,14 @@ impl Job {
             Read::HeldBack => Some(Call::HeldBack),
             Read::Corrupt(reason) => return Err(self.commit_before_retry(task, Halt::Again(reason), size).await),
             Read::Query(query) => return self.commit_and_answer(task, query, size).await,
+            Read::NoTurn => return Box::pin(self.await_turn(task, inputs, size)).await,
             Read::Interrupted => return Ok(task),
         };
         let has_ends = self.look_up_ends(&mut task).await;
-        match call.or(has_ends.then_some(Call::Resume)) {
-            Some(call) => self.advance(task, call, size).await,
-            None => Ok(task),
+        if let Some(call) = call.or(has_ends.then_some(Call::Resume)) {
+            task = self.advance(task, call, size).await?;
         }
+        self.share_turn(task, inputs, size).await
     }
 
     async fn act_on_closing(&mut self, mut task: Task, size: &mut StepSize) -> Result<Task, Halt> {
@@ -405,7 +413,12 @@ impl Job {
     }
 
     /// With `exactly_once`, an answer shows nothing that an abort could take back.
-    async fn commit_and_answer(&mut self, mut task: Task, query: Query, size: &mut StepSize) -> Result<Task, Halt> {
+    pub(super) async fn commit_and_answer(
+        &mut self,
+        mut task: Task,
+        query: Query,
+        size: &mut StepSize,
+    ) -> Result<Task, Halt> {
         if self.deployment.is_exactly_once() && !task.is_committed() {
             task = self.advance(task, Call::Commit, size).await?;
         }
@@ -429,7 +442,7 @@ impl Job {
     }
 
     /// Calls the task on the blocking pool and executes its effects. Returns early if a command arrives.
-    async fn advance(&mut self, mut task: Task, mut call: Call, size: &mut StepSize) -> Result<Task, Halt> {
+    pub(super) async fn advance(&mut self, mut task: Task, mut call: Call, size: &mut StepSize) -> Result<Task, Halt> {
         loop {
             let (effects, next);
             task.set_cache_bytes(self.cache_bytes());
@@ -484,7 +497,7 @@ impl Job {
         self.cache_memory.fair_bytes().max(CACHE_BYTES_MIN).min(wanted)
     }
 
-    fn partition_count(&self) -> u32 {
+    pub(super) fn partition_count(&self) -> u32 {
         let layout = self.parts.placement.layout();
         let input = layout.topic(self.deployment.input.as_str());
         input.map_or(0, |topic| u32::try_from(topic.partitions).unwrap_or(u32::MAX))

@@ -28,6 +28,7 @@ use super::pace::Pace;
 use super::run::{Command, Job, panic_text};
 use super::stage::StageRun;
 use super::tables::Tables;
+use super::turns::turns_of_node;
 use super::upstream::UpstreamWatch;
 use crate::coders::Coders;
 use crate::committer::Committer;
@@ -64,6 +65,7 @@ pub(crate) struct TaskParts {
     /// Apart from those of the gateway, so that no request waits behind a backlog.
     pub(super) coders: Arc<Coders>,
     pub(super) tables: Tables,
+    pub(super) turns: Arc<memory::Turns>,
     pub(super) pace: Pace,
     /// One permit per core. Limits how many tasks compute at a time.
     pub(super) cores: Arc<Semaphore>,
@@ -76,6 +78,7 @@ impl TaskParts {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         TaskParts {
             producer: Producer::new(client.clone(), context.clone(), producer_options()),
+            turns: Arc::new(turns_of_node()),
             pace: Pace::default(),
             placement: plugins.placement.clone(),
             committer,

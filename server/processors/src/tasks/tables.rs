@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{CallContext, Client, FetchLimits, Fetched, Isolation, Start};
-use memory::{Charge, Purpose, Shortage};
+use memory::{Charge, Purpose, Shortage, Turns};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
@@ -36,8 +36,6 @@ const ENTRY_OVERHEAD_BYTES: usize = 160;
 const FETCH_WAIT: Duration = Duration::from_secs(5);
 const FETCH_BYTES_MAX: usize = 256 << 10;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// A table takes no memory from a plugin that has been called within this time.
-const PLUGIN_UNUSED_MIN: Duration = Duration::from_secs(5);
 /// How often a task that waits for a table looks for a command.
 const COMMAND_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -161,6 +159,7 @@ impl Tables {
             client: parts.client.clone(),
             context: parts.context.clone(),
             schemas: TopicSchemas::new(&parts.registry, &parts.client, &parts.context, topic),
+            turns: parts.turns.clone(),
             host: parts.host.clone(),
             coders: parts.coders.clone(),
             serdes: serdes.clone(),
@@ -237,6 +236,7 @@ struct Reader {
     client: Client,
     context: CallContext,
     schemas: TopicSchemas,
+    turns: Arc<Turns>,
     host: Arc<dyn Host>,
     coders: Arc<Coders>,
     serdes: Serdes,
@@ -265,12 +265,20 @@ impl Reader {
             ..FetchLimits::default()
         };
         loop {
+            // Without a backlog, the fetch waits and brings little.
+            let mut turn = None;
+            if limits.wait.is_zero() {
+                turn = Some(self.turns.take(format!("table {}", partition.topic)).await);
+            }
+
             let fetched = self.client.fetch_step(&self.context, &partition, start, &limits).await;
             let fetched = match fetched {
                 Ok(mut fetched) => self.decode(&mut fetched).await.map(|misfits| (fetched, misfits)),
                 Err(error @ client::Error::OutOfRange { .. }) => return End::Outdated(describe(&error)),
                 Err(error) => Err(describe(&error)),
             };
+            drop(turn);
+
             let (fetched, misfits) = match fetched {
                 Ok(decoded) => decoded,
                 Err(cause) => {
@@ -288,7 +296,10 @@ impl Reader {
                 return End::TooLarge;
             }
             self.await_memory(index).await;
-            (start, limits.wait) = (Start::Resume(fetched.next, fetched.epoch), FETCH_WAIT);
+            let next = Start::Resume(fetched.next, fetched.epoch);
+            let has_backlog = next != start && fetched.next < fetched.end;
+            limits.wait = if has_backlog { Duration::ZERO } else { FETCH_WAIT };
+            start = next;
             self.contents.progress.send_modify(|progress| {
                 progress.positions.insert(index, fetched.next);
                 progress.failures.remove(&index);
@@ -310,8 +321,10 @@ impl Reader {
         let mut memory = self.contents.memory.lock().unwrap_or_else(PoisonError::into_inner);
 
         let added_bytes = entries.size_bytes.saturating_sub(memory.bytes());
-        let has_room = || memory.account().room_bytes() >= added_bytes;
-        self.host.free_idle_instances(PLUGIN_UNUSED_MIN, &has_room);
+        let account = memory.account();
+        if account.used_bytes() + added_bytes <= account.bytes_max() {
+            self.host.free_idle_instances(&|| account.room_bytes() >= added_bytes);
+        }
         memory.try_set(entries.size_bytes)
     }
 
