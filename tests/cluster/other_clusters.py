@@ -174,7 +174,7 @@ def check_new_topic_ids(pipelines, kafka, worker):
         until_equal(404, lambda: worker.request("GET", f"topics/{topic}")[0], "the status of the deleted topic")
         commands.run(f"topic create {topic} --partitions 2 --config cleanup.policy=compact")
     pipelines.wait("counting", "names the cause", lambda status: "was deleted and created again" in str(status))
-    equal(None, worker.api("GET", "topics/rows/plugins")["value_serde"], "the serde of the new topic")
+    until_equal(None, lambda: worker.api("GET", "topics/rows/plugins").get("value_serde"), "the serde of the new topic")
 
 
 def last_count(kafka, user):

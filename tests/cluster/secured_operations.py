@@ -98,10 +98,13 @@ def the_commands_of_the_manual_work_with_the_login_of_admin(cluster, _admin):
 
         with Page(PAGES[2], shell):
             operator.run_inline("millstream log verify DIR", DIR="data/log")
+            operator.run_inline("millstream topic consume TOPIC --exit -o json", "> copy.json", TOPIC="orders")
             trim = "millstream topic trim TOPIC --partitions PARTITION --before OFFSET"
             operator.run_inline(trim, "--yes", TOPIC="orders", PARTITION=0, OFFSET=1)
             operator.run_inline("millstream topic trim", "orders --before end --yes")
             equal([], operator.values(), "the records after the trim")
+            operator.run_inline("millstream topic produce TOPIC --format json", "< copy.json", TOPIC="orders")
+            equal(["hello", "kept", "lost"], operator.values(), "the records from the copy")
         equal(set(), operator.unused, "the commands in sentences that no step runs")
 
 
