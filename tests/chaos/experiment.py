@@ -365,10 +365,25 @@ class Experiment:
 
     def _compare_replicas(self):
         self.evidence.replicas = {
-            name: {machine.id: batch_digests(machine.log_directory / name) for machine in self.survivors}
+            name: kept_digests({machine.id: machine.log_directory / name for machine in self.survivors})
             for name in (checkers.METADATA_LOG, *(f"{topic}-{partition}" for topic, partition in self.replicated))
         }
         return list(checkers.replicas_are_identical(self.evidence))
+
+
+def kept_digests(directories):
+    """Leaves out what all replicas have deleted. The share coordinator trims its log, and a replica that was behind lacks those bytes."""
+    start = min(map(log_start_offset, directories.values()))
+    return {
+        node_id: {offset: digest for offset, digest in batch_digests(directory).items() if offset >= start}
+        for node_id, directory in directories.items()
+    }
+
+
+def log_start_offset(directory):
+    checkpoint = directory.with_name("log-start-offset-checkpoint")
+    entries = map(str.split, checkpoint.read_text().splitlines()[2:] if checkpoint.exists() else [])
+    return next((int(offset) for topic, partition, offset in entries if f"{topic}-{partition}" == directory.name), 0)
 
 
 def batch_digests(directory):
