@@ -38,7 +38,7 @@ pub(crate) async fn store_new_topic_ids(plugins: Arc<Plugins>) {
 }
 
 async fn store(plugins: &Plugins) -> Result<(), Error> {
-    if !plugins.is_caught_up() || entries_with_new_ids(plugins).is_empty() {
+    if entries_with_new_ids(plugins).is_empty() {
         return Ok(());
     }
 
