@@ -97,9 +97,23 @@ ASYNC_REASONS = {
 }
 LATE_RATE = """import { transform } from "millstream";
 let rate = 1;
-(async () => { for (let turn = 0; turn < 50; turn++) await turn; rate = 2; })();
+(async () => { for (let turn = 0; turn < 5000; turn++) await turn; rate = 2; })();
 export default transform({ name: "rate", transform: (row, output) => output.emit(null, String(rate)) });
 """
+WAITING_TOP_LEVEL = """import { transform } from "millstream"; import "core-js/stable/promise/index.js";
+let rate = 1; await 1;
+WORK;
+export default transform({ name: "rate", transform: (row, output) => output.emit(null, String(rate)) });
+"""
+HANDLED_WORK = 'const late = (async () => JSON.parse("{bad"))(); await 1; await late.catch(() => { rate = 2; }); new Promise(() => {})'
+LOST_WORK = {
+    "an exception": ('(async () => { rate = JSON.parse("{bad"); })()', "SyntaxError"),
+    "an exception after await": ('(async () => { await 1; throw new Error("too small"); })()', "too small"),
+    "a returned rejection": ('(async () => Promise.reject(new Error("too small")))()', "too small"),
+    "an exception in then": ('Promise.resolve().then(() => { throw new Error("too small"); })', "too small"),
+    "a callback that never runs": ("new Promise(() => {}).then(() => { rate = 2; })", "would never run"),
+    "an endless wait": ("await new Promise(() => {})", "would never run"),
+}
 LACKING = """import { readFileSync } from "node:fs";
 import net from "net";
 import { isDeepStrictEqual, parseArgs } from "node:util";
@@ -183,6 +197,16 @@ def async_functions(report, project):
 
     steps = [{"send": [{"value": 0}], "expect": [{"value": 2}]}]
     report.case("a top level finishes its work", run(project, build_text(project, LATE_RATE + "await 1;", "plugin.js"), steps), 1)
+
+    handling = build_text(project, WAITING_TOP_LEVEL.replace("WORK", HANDLED_WORK), "plugin.js")
+    report.case("a top level handles a rejection", run(project, handling, steps), 1)
+
+    for name, (work, reason) in LOST_WORK.items():
+        (project / "plugin.js").write_text(WAITING_TOP_LEVEL.replace("WORK", work))
+        ended = wasm("build", project)
+        output = ended.stdout + ended.stderr
+        is_named = ended.returncode and reason in output and "plugin.js:3" in output
+        report.case(f"a top level with await reports {name}", [] if is_named else [output], 1)
 
     definition = 'import { transform } from "millstream"; export default transform({ name: "a", MEMBER });'
     refused = {

@@ -6,15 +6,23 @@
 import { framesOf } from "../errors.js";
 import { imports } from "../host.js";
 
+/** @import { TopLevel } from "./top-level.js" */
+
 const IMPORTING_LINE = /^import\b|\brequire\(|\bfrom ["']/;
+const { then } = Promise.prototype;
 
 /** @type {{ error: unknown } | undefined} The first since the last check. Throwing it at once would only reject a promise. */
 let loss;
+/** @type {TopLevel | undefined} */
+let observer;
 
 export function watchPromises() {
-  const { then } = Promise.prototype;
   const watched = new Proxy(Promise, {
-    construct: (target, [executor], subclass) => Reflect.construct(target, [notingRejection(executor)], subclass),
+    construct(target, [executor], subclass) {
+      const promise = Reflect.construct(target, [notingRejection(executor)], subclass);
+      observer?.onCreated(promise);
+      return promise;
+    },
   });
 
   Object.assign(globalThis, { Promise: watched });
@@ -22,7 +30,9 @@ export function watchPromises() {
     constructor: watched,
     // oxlint-disable-next-line no-thenable
     then(/** @type {any} */ fulfilled, /** @type {any} */ rejected) {
-      if (fulfilled) note(new Error("a plugin cannot wait, so the code after `await` or in `then` would never run"));
+      const waiter = fulfilled ? neverRuns() : undefined;
+      if (waiter) note(waiter);
+      observer?.onFollowed(/** @type {any} */ (this), waiter);
       return then.call(this, fulfilled, rejected);
     },
   });
@@ -39,15 +49,38 @@ export function forgetPromises() {
   loss = undefined;
 }
 
+/** @param {TopLevel | undefined} topLevel */
+export function observePromises(topLevel) {
+  observer = topLevel;
+}
+
+/**
+ * Like `then`, but it does not count as waiting, and makes no promise that is observed.
+ * @param {Promise<unknown>} promise A new one.
+ * @param {(rejection?: { error: unknown }) => void} callback
+ */
+export function onSettled(promise, callback) {
+  // Without a constructor, `then` uses the engine's own.
+  Object.defineProperty(promise, "constructor", { value: undefined, configurable: true });
+  then.call(promise, () => callback(), (error) => callback({ error }));
+  Reflect.deleteProperty(promise, "constructor");
+}
+
+export function neverRuns() {
+  return new Error("a plugin cannot wait, so the code after `await` or in `then` would never run");
+}
+
 /**
  * Libraries try out promises while they are imported, which loses nothing.
  * @param {unknown} error
  */
-function note(error) {
-  if (loss) return;
+export function isOfImport(error) {
+  return !imports.context && framesOf(error).every(({ code }) => IMPORTING_LINE.test(code));
+}
 
-  const isImporting = !imports.context && framesOf(new Error()).every(({ code }) => IMPORTING_LINE.test(code));
-  if (!isImporting) loss = { error };
+/** @param {unknown} error */
+function note(error) {
+  if (!loss && !isOfImport(new Error())) loss = { error };
 }
 
 /** @param {any} executor */

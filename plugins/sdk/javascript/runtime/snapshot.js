@@ -8,7 +8,8 @@ import { asPlugin } from "../plugin.js";
 import { Row } from "../rows.js";
 import { findClassesWith } from "../stored.js";
 import { getBuiltinModule } from "./globals.js";
-import { checkPromises, forgetPromises } from "./promises.js";
+import { checkPromises } from "./promises.js";
+import { TopLevel } from "./top-level.js";
 
 /** @import { Plugin } from "../plugin.js" */
 /** @import { Lines } from "../compiler/bundle.js" */
@@ -16,7 +17,6 @@ import { checkPromises, forgetPromises } from "./promises.js";
 
 /** The bundler adds a number to a name that several files declare. The plugin's own files come last. */
 const SUFFIXES = [9, 8, 7, 6, 5, 4, 3, 2, ""];
-const PROMISE_TURNS = 100_000;
 
 /**
  * @param {(run: Run) => Promise<void>} bundle
@@ -32,10 +32,16 @@ export async function snapshot(bundle, lines) {
   /** @type {Run} */
   const run = { builtIn };
   missed.clear();
-  const finished = bundle(run);
+  const topLevel = new TopLevel();
+  bundle(run);
+
   const hasWaited = !("exported" in run);
-  await finished;
-  if (hasWaited) await finishPromises();
+  if (hasWaited) {
+    const loss = await topLevel.finish();
+    if (loss && !("error" in run)) throw report(loss.error);
+  } else {
+    topLevel.leave();
+  }
 
   const plugin = pluginOf(run);
   // An instance cannot wait, so it cannot repeat such a top level.
@@ -61,13 +67,6 @@ export function roundLargeIntegers() {
       return exact.call(this);
     }
   };
-}
-
-/** A top level with `await` may also have started work that it does not wait for. */
-async function finishPromises() {
-  // oxlint-disable-next-line no-await-in-loop
-  for (let turn = 0; turn < PROMISE_TURNS; turn++) await turn;
-  forgetPromises();
 }
 
 /** @param {Run} run */

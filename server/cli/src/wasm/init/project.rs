@@ -168,7 +168,7 @@ fn sdk(language: Language) -> Files {
             "runtime/node/equality.js", "runtime/node/mime.js", "runtime/node/net.js", "runtime/node/querystring.js",
             "runtime/node/string-decoder.js", "runtime/node/url.js", "runtime/node/util.js", "compiler/late.js",
             "runtime/late/aes.js", "runtime/late/graphemes.js", "runtime/late/hashes.js", "runtime/node/codes.js",
-            "runtime/url.js", "runtime/promises.js"
+            "runtime/url.js", "runtime/promises.js", "runtime/top-level.js"
         ),
         Language::Python => sdk!("python":
             "millstream/__init__.py", "millstream/build.py", "millstream/definitions.py", "millstream/errors.py",
