@@ -253,6 +253,27 @@ def http_readers_decompress_only_what_fits(cluster, _admin):
 
 
 @scenario
+def reads_of_very_large_compressed_records_take_turns(cluster, _admin):
+    node, _ = start_node(cluster, 64)
+    value = json.dumps("x" * (10 * MIB))
+    batch = wire.batch_of([(b"key", value.encode())], is_compressed=True)
+    for topic in ("first", "second"):
+        create(node, topic, 1, batch, copies=2)
+    before = resident_mib(node)
+
+    def read(topic_and_route):
+        status, answer = node.request("GET", "topics/{}/{}".format(*topic_and_route))
+        equal((200, True), (status, len(str(answer)) > len(value)), f"the answer to {topic_and_route}")
+
+    routes = ("export?format=json", "search", "search?order=oldest&text=xx", "partitions/0/records/1", "latest?key=key")
+    with concurrent.futures.ThreadPoolExecutor(30) as threads:
+        list(threads.map(read, [(topic, route) for route in routes for topic in ("first", "second") * 3]))
+    await_shortage(node, "http_reads")
+    await_release(node, "http_reads")
+    expect_growth_below(160, node, before)
+
+
+@scenario
 def tasks_with_a_compressed_backlog_take_turns_and_count_each_record_once(cluster, _admin):
     node, _ = start_node(cluster, 64)
     pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: node)

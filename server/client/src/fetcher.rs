@@ -33,6 +33,7 @@ use fetch::{PartitionAnswer, PartitionFetch};
 
 pub use caught_up::CaughtUp;
 pub(crate) use caught_up::Findings;
+pub use decode::record_bytes;
 pub use marker_scan::MarkerScan;
 pub use tail::{Chunk, OutOfRange, Tail, TailOptions};
 

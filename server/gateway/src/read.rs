@@ -4,6 +4,7 @@
 //! [`Cursor`], so the gateway keeps no reader state.
 
 mod error;
+mod fetch_memory;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -24,6 +25,7 @@ use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, TopicMark, number};
 use crate::response_memory;
 use crate::shutdown::stopped;
 pub(crate) use error::Error;
+pub(crate) use fetch_memory::{FetchMemory, within_budget};
 
 /// Maximum reads that collect records concurrently.
 const READS_MAX: usize = 16;

@@ -174,8 +174,7 @@ impl Account {
         }
     }
 
-    /// Lets one holder at a time exceed the budget. Holders that grow in steps could otherwise all wait for each other.
-    pub async fn overdraft(self) -> MutexGuard<'static, ()> {
+    pub(crate) async fn lock_overdraft(self) -> MutexGuard<'static, ()> {
         self.ledger().overdraft.lock().await
     }
 

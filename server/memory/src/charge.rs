@@ -1,5 +1,7 @@
 //! The bytes that one holder has of an account.
 
+use tokio::sync::MutexGuard;
+
 use crate::Account;
 
 /// They return to the account when it is dropped.
@@ -7,6 +9,12 @@ use crate::Account;
 pub struct Charge {
     account: Account,
     bytes: usize,
+}
+
+/// The right to exceed the budget. One holder of an account has it at a time, until it is dropped.
+#[derive(Debug)]
+pub struct Overdraft {
+    _only_holder: MutexGuard<'static, ()>,
 }
 
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -78,6 +86,20 @@ impl Charge {
             is_granted
         };
         Box::pin(account.wait_in_line(take)).await;
+    }
+
+    /// Waits for room or for the overdraft, whichever comes first. Holders that grow in steps could otherwise all wait for each
+    /// other. Cancel safe.
+    pub async fn await_set_or_overdraw(&mut self, bytes: usize) -> Option<Overdraft> {
+        let account = self.account;
+        let overdraft = tokio::select! {
+            biased;
+            () = self.await_set(bytes) => None,
+            guard = account.lock_overdraft() => Some(Overdraft { _only_holder: guard }),
+        };
+
+        self.set(bytes);
+        overdraft
     }
 
     fn has_room_for(&self, bytes: usize) -> bool {
@@ -156,5 +178,23 @@ mod tests {
         drop(earlier);
         assert!(waiting.now_or_never().is_some());
         assert_eq!(account.used_bytes(), 5000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_holder_at_a_time_overdraws_a_full_account() {
+        static BUDGET: Budget = Budget::new(3200);
+        let account = BUDGET.account(Purpose::HttpReads);
+        let _all = account.charge(400);
+
+        let mut first = account.charge(0);
+        let overdraft = first.await_set_or_overdraw(100).now_or_never().unwrap();
+        assert_eq!(account.used_bytes(), 500);
+
+        let mut second = account.charge(0);
+        let mut waiting = pin!(second.await_set_or_overdraw(100));
+        assert!(waiting.as_mut().now_or_never().is_none());
+
+        drop(overdraft);
+        assert!(waiting.now_or_never().unwrap().is_some());
     }
 }

@@ -9,6 +9,6 @@ mod purpose;
 mod turns;
 
 pub use budget::{Account, Budget};
-pub use charge::{Charge, Shortage};
+pub use charge::{Charge, Overdraft, Shortage};
 pub use purpose::Purpose;
 pub use turns::{SubjectLimit, Turn, Turns};

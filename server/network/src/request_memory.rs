@@ -5,8 +5,7 @@
 
 use std::time::Duration;
 
-use memory::{Account, Charge};
-use tokio::sync::MutexGuard;
+use memory::{Account, Charge, Overdraft};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -18,7 +17,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct RequestMemory {
     charge: Charge,
-    overdraft: Option<MutexGuard<'static, ()>>,
+    overdraft: Option<Overdraft>,
     /// At most one task.
     waiting: JoinSet<Grant>,
     /// Set while a request arrives in charged memory.
@@ -28,7 +27,7 @@ pub(crate) struct RequestMemory {
 /// Holds the room until the connection has charged it.
 struct Grant {
     _room: Charge,
-    overdraft: Option<MutexGuard<'static, ()>>,
+    overdraft: Option<Overdraft>,
 }
 
 struct Arrival {
@@ -113,10 +112,6 @@ impl RequestMemory {
 
 async fn await_grant(account: Account, bytes: usize) -> Grant {
     let mut room = account.charge(0);
-    let overdraft = tokio::select! {
-        biased;
-        () = room.await_set(bytes) => None,
-        overdraft = account.overdraft() => Some(overdraft),
-    };
+    let overdraft = room.await_set_or_overdraw(bytes).await;
     Grant { _room: room, overdraft }
 }

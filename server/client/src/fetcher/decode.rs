@@ -94,7 +94,8 @@ impl CorruptBatch {
 }
 
 /// The memory used by a record, including its structs.
-pub(crate) fn record_bytes(record: &Record) -> usize {
+#[must_use]
+pub fn record_bytes(record: &Record) -> usize {
     let length = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter();
     let headers = headers.map(|header| size_of::<RecordHeader>() + header.key.len() + length(&header.value));

@@ -15,10 +15,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use memory::{Account, Charge};
+use memory::{Account, Charge, Overdraft};
 use model::record_batch::Record;
 use model::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
-use tokio::sync::{MutexGuard, OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
@@ -129,7 +129,7 @@ struct Waiting {
 struct ChunkMemory {
     response: Arc<Charge>,
     decoded: Charge,
-    overdraft: Option<MutexGuard<'static, ()>>,
+    overdraft: Option<Overdraft>,
 }
 
 impl ChunkMemory {
@@ -151,12 +151,7 @@ impl ChunkMemory {
         if !is_granted && self.decoded.try_set(size_bytes).is_err() {
             drop(part);
             // The responses of those who wait here may fill the account.
-            let account = self.decoded.account();
-            tokio::select! {
-                biased;
-                () = self.decoded.await_set(size_bytes) => {}
-                overdraft = account.overdraft() => self.overdraft = Some(overdraft),
-            }
+            self.overdraft = self.decoded.await_set_or_overdraw(size_bytes).await;
             part = next_part(&mut before)?;
         }
 

@@ -18,6 +18,7 @@ use super::definition::{Delivery, Reset};
 use super::error::Error;
 use super::progress::{Epochs, Offsets};
 use super::source::Source;
+use crate::read::within_budget;
 use crate::receipt::Receipt;
 
 pub(crate) const PAGE_RECORDS_MAX: usize = 10_000;
@@ -320,10 +321,15 @@ impl Consumer {
             isolation: self.settings.isolation,
             ..FetchLimits::default()
         };
-        match self.client.fetch(&self.context, partition, start, &room).await {
+        let fetch_from = |start| {
+            let room = &room;
+            within_budget(move || self.client.fetch(&self.context, partition, start, room))
+        };
+
+        match fetch_from(start).await {
             // The fetch has only checked the epoch.
-            Ok(fetched) if matches!(start, Start::Resume(position, _) if position == fetched.next) => {}
-            Ok(fetched) => page.add(partition, fetched, limits),
+            Ok((fetched, _)) if matches!(start, Start::Resume(position, _) if position == fetched.next) => {}
+            Ok((fetched, _memory)) => page.add(partition, fetched, limits),
             Err(client::Error::OutOfRange {
                 log_start,
                 truncated_to,
@@ -351,10 +357,7 @@ impl Consumer {
                         state.progress.seek(&[(partition.clone(), start)].into());
                     }
                 });
-                let fetched = self
-                    .client
-                    .fetch(&self.context, partition, Start::Offset(start), &room)
-                    .await?;
+                let (fetched, _memory) = fetch_from(Start::Offset(start)).await?;
                 page.deleted_unread.extend(gap.map(|gap| (partition.clone(), gap)));
                 page.add(partition, fetched, limits);
             }

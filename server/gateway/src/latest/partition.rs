@@ -14,7 +14,7 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use super::index::{IndexPosition, IndexView, KeyHash, KeyLocation, LogId};
 use super::{KeyForm, LatestRecords};
 use crate::problem::Problem;
-use crate::read::{Error, Reader};
+use crate::read::{Error, FetchMemory, Reader, within_budget};
 
 /// How often a lookup starts over because records have been removed under it.
 const ATTEMPTS_MAX: usize = 8;
@@ -47,7 +47,7 @@ impl PartitionLookup<'_> {
                 continue;
             }
 
-            let fetched = match self.fetch(Start::Resume(from.next, from.record_epoch)).await {
+            let (fetched, _memory) = match self.fetch(Start::Resume(from.next, from.record_epoch)).await {
                 Err(client::Error::OutOfRange { log_start, .. }) if restarts < ATTEMPTS_MAX => {
                     restarts += 1;
                     self.shared.indexes.lock().await.restart(&self.log, log_start);
@@ -146,14 +146,16 @@ impl PartitionLookup<'_> {
             ..FetchLimits::default()
         };
         let client = self.reader.client();
-        match client
-            .fetch_step(self.reader.context, &self.log.partition, Start::Offset(offset), &limits)
-            .await
-        {
-            Err(client::Error::OutOfRange { log_start, .. }) if offset < log_start => Ok(None),
-            Ok(fetched) if fetched.end <= offset => Err(self.leader_behind(offset)),
-            fetched => Ok(fetched?.records.pop_if(|record| record.offset == offset)),
+        let fetch = || client.fetch_step(self.reader.context, &self.log.partition, Start::Offset(offset), &limits);
+        let (mut fetched, _memory) = match within_budget(fetch).await {
+            Err(client::Error::OutOfRange { log_start, .. }) if offset < log_start => return Ok(None),
+            fetched => fetched?,
+        };
+
+        if fetched.end <= offset {
+            return Err(self.leader_behind(offset));
         }
+        Ok(fetched.records.pop_if(|record| record.offset == offset))
     }
 
     /// The key's last record below `end`.
@@ -170,7 +172,7 @@ impl PartitionLookup<'_> {
         let mut last = None;
         while position < end {
             let _turn = view.turns.scanning.lock().await;
-            let fetched = match self.fetch(Start::Offset(position)).await {
+            let (fetched, _memory) = match self.fetch(Start::Offset(position)).await {
                 Err(client::Error::OutOfRange { log_start, .. }) if position < log_start => {
                     position = log_start;
                     last = None;
@@ -194,15 +196,13 @@ impl PartitionLookup<'_> {
         Ok(last)
     }
 
-    async fn fetch(&self, start: Start) -> Result<Fetched, client::Error> {
+    async fn fetch(&self, start: Start) -> Result<(Fetched, FetchMemory), client::Error> {
         let limits = FetchLimits {
             records_max: FETCH_RECORDS_MAX,
             ..FetchLimits::default()
         };
         let client = self.reader.client();
-        client
-            .fetch_step(self.reader.context, &self.log.partition, start, &limits)
-            .await
+        within_budget(|| client.fetch_step(self.reader.context, &self.log.partition, start, &limits)).await
     }
 
     fn has_key(&self, record: &Record) -> bool {

@@ -20,7 +20,7 @@ use crate::format::ReadFormat;
 use crate::gateway::Gateway;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::Problem;
-use crate::read::{From, Reader};
+use crate::read::{From, Reader, within_budget};
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -147,12 +147,13 @@ async fn look(reader: &Reader<'_>, index: PartitionIndex, offset: Offset) -> Res
         ..FetchLimits::default()
     };
     let partition = reader.partition(index);
-    match reader
-        .client()
-        .fetch(reader.context, &partition, Start::Offset(offset), &limits)
-        .await
-    {
-        Err(client::Error::OutOfRange { log_start, .. }) => Ok(Err(Absence::Deleted(log_start))),
-        fetched => Ok(fetched?.records.pop_if(|it| it.offset == offset).ok_or(Absence::Gap)),
-    }
+    let client = reader.client();
+    let fetch = || client.fetch(reader.context, &partition, Start::Offset(offset), &limits);
+    let (mut fetched, _memory) = match within_budget(fetch).await {
+        Err(client::Error::OutOfRange { log_start, .. }) => return Ok(Err(Absence::Deleted(log_start))),
+        fetched => fetched?,
+    };
+
+    let record = fetched.records.pop_if(|record| record.offset == offset);
+    Ok(record.ok_or(Absence::Gap))
 }

@@ -12,13 +12,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use client::clock::now;
+use client::fetcher::record_bytes;
 use client::{FetchLimits, Start};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicPartition};
 use plugin::deployment::CLOCK_SKEW_MS;
 
 use super::{Matcher, Order, Tally};
-use crate::read::{Error, Reader, size_bytes};
+use crate::read::{Error, FetchMemory, Reader, size_bytes, within_budget};
 
 const FIRST_WINDOW_OFFSETS: i64 = 64;
 const WINDOW_GROWTH: i64 = 4;
@@ -66,6 +67,15 @@ struct Found {
     turn: Timestamp,
     tally: Tally,
     position_after: Offset,
+}
+
+/// Consecutive records in the order of the log, or of the search.
+struct Window {
+    records: Vec<Record>,
+    /// The position after them.
+    reached: Offset,
+    /// That of the last fetch. The earlier ones are smaller than [`WINDOW_BYTES_MAX`] together.
+    memory: Option<FetchMemory>,
 }
 
 impl PartitionScan {
@@ -142,7 +152,11 @@ impl PartitionScan {
         room: Room,
         tally: &mut Tally,
     ) -> Result<(), Error> {
-        let (records, mut reached) = self.window(reader).await?;
+        let Window {
+            records,
+            mut reached,
+            memory: _memory,
+        } = self.window(reader).await?;
         let turns = Turns::new(&records, self.order);
         let (records, mut verdicts) = matcher.judge(&self.partition, records, room.records).await?;
         if self.order == Order::Newest && reached > self.offsets.start {
@@ -198,30 +212,40 @@ impl PartitionScan {
         }
     }
 
-    /// Returns the next records in the search's order, and the position after them.
-    async fn window(&mut self, reader: &Reader<'_>) -> Result<(Vec<Record>, Offset), Error> {
+    /// Returns the next records in the search's order.
+    async fn window(&mut self, reader: &Reader<'_>) -> Result<Window, Error> {
         let Range { start, end } = self.offsets;
         if self.order == Order::Oldest {
-            let (records, next) = self.fetch(reader, start).await?;
-            self.resize(next.since(start), memory_of(&records));
-            return Ok((records, next));
+            let window = self.fetch(reader, start).await?;
+            self.resize(window.reached.since(start), memory_of(&window.records));
+            return Ok(window);
         }
+
         let back = |offsets: i64, floor: Offset| end.plus(-offsets.min(end.since(floor)));
         let mut first = back(self.window_offsets, start);
-        let (mut records, mut next, mut bytes) = (Vec::new(), first, 0);
-        while next < end {
+        let mut window = Window::empty(first);
+        let mut bytes = 0;
+        while window.reached < end {
+            let next = window.reached;
             if bytes > WINDOW_BYTES_MAX {
                 self.resize(next.since(first), bytes);
                 first = back(self.window_offsets.min((end.since(next) / 2).max(1)), next);
-                (records, next, bytes) = (Vec::new(), first, 0);
+                window = Window::empty(first);
+                bytes = 0;
             }
-            let (more, after) = self.fetch(reader, next).await?;
-            (next, bytes) = (after, bytes + memory_of(&more));
-            records.extend(more);
+
+            window.memory = None;
+            let more = self.fetch(reader, window.reached).await?;
+            bytes += memory_of(&more.records);
+            window.records.extend(more.records);
+            window.reached = more.reached;
+            window.memory = more.memory;
         }
+
         self.resize(end.since(first), bytes);
-        records.reverse();
-        Ok((records, first))
+        window.records.reverse();
+        window.reached = first;
+        Ok(window)
     }
 
     /// Sizes the next window by the last one. Compaction leaves few records in many offsets.
@@ -235,7 +259,7 @@ impl PartitionScan {
     }
 
     /// Returns records below the end of the search, and an offset above `from` at which to go on.
-    async fn fetch(&mut self, reader: &Reader<'_>, from: Offset) -> Result<(Vec<Record>, Offset), Error> {
+    async fn fetch(&mut self, reader: &Reader<'_>, from: Offset) -> Result<Window, Error> {
         let (client, end) = (reader.client(), self.offsets.end);
         let limits = FetchLimits {
             records_max: end.since(from).min(self.window_offsets).min(FETCH_RECORDS_MAX) as usize,
@@ -243,13 +267,11 @@ impl PartitionScan {
             isolation: reader.isolation,
             ..FetchLimits::default()
         };
-        let mut fetched = match client
-            .fetch(reader.context, &self.partition, Start::Offset(from), &limits)
-            .await
-        {
+        let fetch = || client.fetch(reader.context, &self.partition, Start::Offset(from), &limits);
+        let (mut fetched, memory) = match within_budget(fetch).await {
             Err(client::Error::OutOfRange { log_start, .. }) if from < log_start => {
                 self.is_overtaken |= self.has_returned_any && self.order == Order::Oldest;
-                return Ok((Vec::new(), log_start.min(end)));
+                return Ok(Window::empty(log_start.min(end)));
             }
             fetched => fetched?,
         };
@@ -265,14 +287,25 @@ impl PartitionScan {
         fetched
             .records
             .truncate(fetched.records.partition_point(|it| it.offset < end));
-        Ok((
-            fetched.records,
-            if fetched.next > from {
+        Ok(Window {
+            records: fetched.records,
+            reached: if fetched.next > from {
                 fetched.next.min(end)
             } else {
                 end
             },
-        ))
+            memory: Some(memory),
+        })
+    }
+}
+
+impl Window {
+    fn empty(reached: Offset) -> Self {
+        Window {
+            records: Vec::new(),
+            reached,
+            memory: None,
+        }
     }
 }
 
@@ -309,7 +342,7 @@ impl Turns {
 }
 
 fn memory_of(records: &[Record]) -> usize {
-    size_of_val(records) + records.iter().map(size_bytes).sum::<usize>()
+    records.iter().map(record_bytes).sum()
 }
 
 /// Copies a record, so that it does not keep the whole fetch in memory.

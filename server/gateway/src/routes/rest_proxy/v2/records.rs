@@ -22,6 +22,7 @@ use crate::gateway::{Gateway, Shared};
 use crate::guard::has_own_content_type;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::Problem;
+use crate::read::within_budget;
 use crate::response_memory::page_bytes;
 use crate::routes::parameters::{Caller, Parameters};
 use crate::routes::rest_proxy::call::Call;
@@ -148,11 +149,13 @@ pub(super) async fn of_partition(
         ..FetchLimits::default()
     };
     let (mut page, mut stop) = (Page::default(), call.gateway.stop.clone());
-    let fetching = call
-        .client()
-        .fetch(&call.context, &partition, Start::Offset(offset), &fetch);
+    let client = call.client();
+    let fetching = within_budget(|| client.fetch(&call.context, &partition, Start::Offset(offset), &fetch));
     tokio::select! {
-        fetched = fetching => page.add(&partition, fetched?, &limits),
+        charged = fetching => {
+            let (fetched, _memory) = charged?;
+            page.add(&partition, fetched, &limits);
+        }
         _ = stop.wait_for(|stop| *stop) => {}
     }
     Ok(respond(
