@@ -100,7 +100,7 @@ let rate = 1;
 (async () => { for (let turn = 0; turn < 5000; turn++) await turn; rate = 2; })();
 export default transform({ name: "rate", transform: (row, output) => output.emit(null, String(rate)) });
 """
-WAITING_TOP_LEVEL = """import { transform } from "millstream"; import "core-js/stable/promise/index.js";
+WAITING_TOP_LEVEL = """import { transform } from "millstream";
 let rate = 1; await 1;
 WORK;
 export default transform({ name: "rate", transform: (row, output) => output.emit(null, String(rate)) });

@@ -54,6 +54,12 @@ def handle(codec):
     return "bücher".encode(codec, "strict" if codec == "idna" else "namereplace").hex()
 """,
 }
+NEWER = """from itertools import batched
+type Texts = list[str]
+INPUTS = [{"text": "abc"}]
+def handle[T](value: T) -> Texts:
+    return ["".join(pair) for pair in batched(f"{value["text"]}", 2)]
+"""
 RUNNER = """import json, millstream, program
 class Runner(millstream.Transform):
     name = "runner"
@@ -242,6 +248,19 @@ def native_library(project):
         raise AssertionError("the build succeeded")
 
 
+def newer_python(project):
+    """The tests' own Python is usually older than the plugin's."""
+    module = project.build(RUNNER, {"program.py": NEWER})
+    project.test(module, [{"send": [{"value": "0"}], "expect": [{"key": '["ab", "c"]'}]}])
+
+    try:
+        project.build(RUNNER, {"program.py": NEWER + "\nmisspelt()"})
+    except harness.ServerError as error:
+        assert "name 'misspelt' is not defined" in str(error) and "program.py:7" in str(error), error
+    else:
+        raise AssertionError("the build succeeded")
+
+
 def own_codec(project):
     source = example("sum-field").replace('return {"count": total', 'return Counter({"count": total')
     source = "import json\nfrom collections import Counter\n" + source.replace("+ amount}", "+ amount})")
@@ -351,6 +370,7 @@ def cases(project, node):
 
     yield "refused calls and their lines", lambda: refused_calls(project)
     yield "a library with native code", lambda: native_library(project)
+    yield "code for a newer Python", lambda: newer_python(project)
     yield "an aggregator that expects JSON", lambda: own_codec(project)
     yield "time, random numbers and logs", lambda: chance_and_logs(project, node, "chance", {"program.py": CHANCE})
     yield "a partitioner", lambda: partitioner(project, node)

@@ -123,17 +123,20 @@ def restored(value):
     return storage.loads(PLUGIN, storage.dumps(PLUGIN, value))
 
 
-def in_project(files, script):
+def in_project(files, script, guest_version=sys.version_info[:2]):
     """Runs a script in a process of its own, after the build has examined the files."""
     start = f"""
 import pathlib, sys
 sys.path.append({str(SDK)!r})
 from millstream import errors, project, storage
+project.GUEST_VERSION = {guest_version}
 project.START_SECONDS_MAX = {-1 if "slow.py" in files else 3600}
 try:
     found = project.examine(pathlib.Path.cwd())
 except Exception as error:
     sys.exit(errors.describe(error))
+if found.local_error:
+    sys.exit(f"left to the guest with {{found.libraries}}: {{found.local_error}}")
 import plugin
 """
     validator = "\nimport millstream\nclass Check(millstream.Validator):\n    name = 'check'\n    validate = print\n"
@@ -299,6 +302,15 @@ files.read(path)
 
         self.assertRegex(in_project(files, ""), r"^JSONDecodeError: .* \(plugin.py, line 2\)" + frames)
         self.assertRegex(in_project({"plugin.py": "\nx = = 1"}, ""), r"^SyntaxError: .*\n.*\(plugin.py:2\)$")
+
+    def test_code_that_a_later_python_may_run_is_left_to_the_guest(self):
+        def examined(source):
+            return in_project({"plugin.py": source, "rules.py": "import html", "rates.txt": ""}, "", guest_version=(3, 99))
+
+        self.assertRegex(examined("import rules\nfrom itertools import later"), r"^left to the guest with \['html'\]: ImportError")
+        self.assertRegex(examined("import rules\nlater syntax\ndef f():\n    import shlex"), r"^left .* \['html', 'shlex'\]: SyntaxError")
+        self.assertRegex(examined("import not_installed"), "^ModuleNotFoundError")
+        self.assertRegex(examined("open('rates.txt'); later"), "^NameError")
 
 
 if __name__ == "__main__":

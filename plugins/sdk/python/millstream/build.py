@@ -23,6 +23,8 @@ from .snapshot import GAPS_FILE, RECIPE_FILE, Recipe
 
 _SDK = Path(__file__).parent.parent
 _BUILD = Path("build")
+# Asks `millstream wasm build` to start the component, because its top-level code has not run here.
+_UNCHECKED = _BUILD / "unchecked"
 _SECTION_NAME = b"millstream-program"
 
 
@@ -41,6 +43,13 @@ def main() -> int | str:
         return errors.describe(error)
 
     _BUILD.mkdir(exist_ok=True)
+    _UNCHECKED.unlink(missing_ok=True)
+    if found.local_error:
+        local = "{}.{}".format(*sys.version_info)
+        guest = "{}.{}".format(*project.GUEST_VERSION)
+        print(f"in this machine's Python {local}: {found.local_error}\ntrying the plugin's Python {guest}", file=sys.stderr)
+        _UNCHECKED.touch()
+
     try:
         interpreter = _interpreter(found)
     except subprocess.CalledProcessError as error:

@@ -3,11 +3,13 @@
 import ast
 import importlib
 import importlib.util
+import re
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
 
 _NEVER_TRUE = {"__name__ == '__main__'", "TYPE_CHECKING", "typing.TYPE_CHECKING"}
+_STATEMENT = re.compile(r"^[ \t]*((?:from [\w.]+ )?import (?:\([^)]*\)|.*))", re.MULTILINE)
 
 
 def candidates(node: ast.AST, package: str) -> Iterator[str]:
@@ -23,6 +25,16 @@ def candidates(node: ast.AST, package: str) -> Iterator[str]:
         # A relative import that leaves its package is reported when it runs.
         with suppress(ImportError):
             yield from _named(node, package)
+
+
+def statements_only(text: str) -> ast.Module:
+    """The import statements of source code that this Python cannot parse as a whole."""
+    body: list[ast.stmt] = []
+    for statement in _STATEMENT.findall(text):
+        # The line can be a sentence in a docstring.
+        with suppress(SyntaxError):
+            body += ast.parse(statement).body
+    return ast.Module(body, [])
 
 
 def _named(node: ast.AST, package: str) -> list[str]:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from . import imports, libraries, varying
+from . import errors, imports, libraries, varying
 from .program import Program
 
 # Top-level code that takes more CPU time here is too slow to repeat whenever an instance starts.
@@ -23,6 +23,10 @@ START_SECONDS_MAX = 0.04
 TIME_FORMATS_MAX = 5
 # For the files that a program carries, all together. Each instance reads them while it starts.
 DATA_BYTES_MAX = 1 << 20
+# The interpreter in the component.
+GUEST_VERSION = (3, 14)
+# The standard modules that it has, and Python 3.10 lacks.
+_NEWER_MODULES = {"annotationlib", "compression", "tomllib"}
 
 
 class FrozenValueError(Exception):
@@ -40,10 +44,12 @@ class Project:
     snapshot_reason: str | None
     # The code because of which it runs in each instance, although it is slow or reads files.
     varying_use: str | None = None
+    # How the top-level code has failed in another version of Python. Only the guest can tell whether that is a mistake.
+    local_error: str | None = None
 
 
 def examine(folder: Path) -> Project:
-    """Runs the project's top-level code in this process, and raises what that raises."""
+    """Runs the project's top-level code in this process, and raises what that would raise in the guest too."""
     source = _Source(folder)
     program = Program(source.texts, sorted(source.own_modules), source.time_formats(), {})
 
@@ -55,16 +61,35 @@ def examine(folder: Path) -> Project:
     sys.path.insert(0, str(folder))
 
     known = set(sys.modules)
-    with _Watch(folder) as watch:
-        program.start(str(folder))
-        required = wanted & source.unconditional_imports()
-        program.warm_up()
+    try:
+        with _Watch(folder) as watch:
+            program.start(str(folder))
+            required = wanted & source.unconditional_imports()
+            program.warm_up()
+    except Exception as error:
+        # An instance has no data files. A syntax error opens its source file.
+        reads_data = any(path.suffix != ".py" for path in watch.data_sizes)
+        if reads_data or not _may_work_in_guest(error):
+            raise
+
+        added = sorted(name for name in wanted if not libraries.is_always_included(name))
+        return Project(program, added, [], None, local_error=errors.describe(error))
 
     # These were imported by a computed name.
     wanted |= {name for name in set(sys.modules) - known if not source.is_own(name)}
     wanted = {name for name in wanted if not libraries.is_always_included(name)}
     found = Project(program, sorted(wanted), sorted(wanted & required), watch.snapshot_reason)
     return _without_frozen_values(found, folder, watch) if found.snapshot_reason else found
+
+
+def _may_work_in_guest(error: Exception) -> bool:
+    if sys.version_info[:2] == GUEST_VERSION:
+        return False
+
+    # Both have the same packages.
+    if isinstance(error, ModuleNotFoundError):
+        return imports.top_level(error.name or "") in {*sys.stdlib_module_names, *_NEWER_MODULES}
+    return True
 
 
 def _without_frozen_values(found: Project, folder: Path, watch: "_Watch") -> Project:
@@ -147,8 +172,8 @@ class _Source:
             try:
                 self._trees[path] = ast.parse(text)
             except SyntaxError:
-                # Importing the file reports it, and a package can have files that nothing imports.
-                continue
+                # Importing the file reports it. It may have the syntax of a later Python, or nothing may import it.
+                self._trees[path] = imports.statements_only(text)
             found += imports.candidates(self._trees[path], ".".join(path.parent.parts))
         return found
 

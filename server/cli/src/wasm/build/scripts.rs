@@ -11,9 +11,12 @@ use anyhow::{Context, ensure};
 
 use super::{Built, COMPONENT, tool};
 use crate::output::tell;
+use crate::wasm::engine::load_module;
 
 const NODE: &str = "Node 20 or later, with npm";
 const PYTHON: &str = "Python 3.10 or later, with venv";
+/// Python's build script leaves this file if the top-level code has failed in this machine's version of Python.
+const UNCHECKED: &str = "build/unchecked";
 
 pub(super) fn build_javascript(folder: &Path) -> anyhow::Result<Built> {
     require(folder, &["package.json", "sdk/build.js"])?;
@@ -45,7 +48,15 @@ pub(super) fn build_python(folder: &Path) -> anyhow::Result<Built> {
     let mut build = Command::new(&python);
     build.args(["-m", "millstream.build"]).env("PYTHONPATH", "sdk");
     tool::run(&mut build, folder, PYTHON)?;
-    built(folder)
+
+    let built = built(folder)?;
+    if folder.join(UNCHECKED).exists()
+        && let Err(error) = load_module(&built.component)
+    {
+        fs::remove_file(&built.default_file).with_context(|| format!("removing {COMPONENT}"))?;
+        return Err(error);
+    }
+    Ok(built)
 }
 
 fn require(folder: &Path, files: &[&str]) -> anyhow::Result<()> {
