@@ -233,6 +233,27 @@ def clients_that_do_not_read_their_pages_give_way_and_slow_streams_stay_open(clu
 
 
 @scenario
+def reads_of_a_quiet_topic_do_not_wait_for_a_stalled_client(cluster, _admin):
+    node, ports = start_node(cluster, 64)
+    create(node, "large", 1, wire.batch_of([(None, json.dumps("x" * (10 * MIB)).encode())], is_compressed=True))
+    create(node, "quiet", 1, wire.batch(b'"hello"'))
+    poll = ("POST", "groups/readers/consumers/first/poll", {"topics": ["quiet"], "wait": 0})
+    node.api(*poll)
+
+    stalled = Crowd(ports, Clients.stalled_reader, 1, "topics/large/records?from=earliest")
+    full = until(lambda: purposes(node)["http_responses"], "the page fills its share", lambda found: found["used_bytes"] > 8 * MIB)
+
+    for route in ("records?from=earliest", "search", "export?format=json"):
+        contains(str(node.api("GET", f"topics/quiet/{route}")), "hello")
+    node.api("POST", "topics/quiet/records", {"records": [{"value": "again"}]})
+    until(lambda: str(node.api(*poll)), "the consumer has the new record", lambda answer: "again" in answer)
+    assert all(Crowd(ports, Clients.slow_stream, 1, "quiet", 1).finish())
+
+    equal(full["shortages"], purposes(node)["http_responses"]["shortages"], "the waits for room")
+    stalled.finish()
+
+
+@scenario
 def http_readers_decompress_only_what_fits(cluster, _admin):
     node, ports = start_node(cluster, 64)
     create(node, "backlog", 100, compressed_batch())

@@ -188,7 +188,7 @@ impl Reads {
             client,
             monitor,
             turns: response_memory::turns(READS_MAX),
-            queue_turns: response_memory::turns(QUEUE_READS_MAX),
+            queue_turns: response_memory::queue_turns(QUEUE_READS_MAX),
             queue_watchers: SubjectLimit::new(QUEUE_WATCHERS_MAX),
             waiting: Arc::new(Semaphore::new(waiting_max)),
             stop,
@@ -544,8 +544,8 @@ impl<'a> Reader<'a> {
             let mut gathering = PageBuilder::new(cursor, limit);
             let gathered = timeout(GATHER_WAIT_MAX, gathering.take_all(&mut tail)).await;
             gathered.map_err(|_| Error::Timeout)??;
-            // Other reads may have made large responses since this turn began. The tail pays for the last records meanwhile.
-            response_memory::await_room().await;
+            // The tail pays for the last records meanwhile.
+            response_memory::await_room(gathering.bytes).await;
             gathering.merge()
         };
         if !there.records.is_empty() || wait.is_zero() {
@@ -566,7 +566,7 @@ impl<'a> Reader<'a> {
         };
         if let Ok(first) = timeout_at(until, first).await {
             first?;
-            response_memory::await_room().await;
+            response_memory::await_room(gathering.bytes).await;
         }
         Ok(gathering.merge())
     }

@@ -1,7 +1,8 @@
 //! Charges responses to the memory budget until they are written to their socket.
 //!
 //! A response cannot be made again, so slow clients are limited in three steps. First pages get smaller. Then reads wait for room.
-//! While they wait, the connections that do not take their responses are closed.
+//! While they wait, the connections that do not take their responses are closed. A response that is too small to be charged never
+//! waits, so a quiet topic can be read meanwhile.
 //!
 //! An event stream holds one small piece at a time. That counts as part of its connection, so a slow stream makes nobody wait and
 //! stays open. Only a piece with a large record counts as a response.
@@ -75,14 +76,21 @@ pub(crate) fn piece_bytes() -> usize {
     }
 }
 
-/// Call it before records are turned into a response.
-pub(crate) async fn await_room() {
-    account().charge(0).await_set(PAGE_BYTES_MIN).await;
+/// Call it before records of this size are turned into a response.
+pub(crate) async fn await_room(record_bytes: usize) {
+    if record_bytes >= CHARGED_BYTES_MIN {
+        account().charge(0).await_set(PAGE_BYTES_MIN).await;
+    }
 }
 
-/// For requests that read records. A turn begins only when there is room for another response.
+/// For requests that read records, and then call [`await_room`] within their turn.
 pub(crate) fn turns(working_max: usize) -> Turns {
-    Turns::new(working_max, TURN_STALLED_AFTER).needing_room(account(), PAGE_BYTES_MIN)
+    Turns::new(working_max, TURN_STALLED_AFTER)
+}
+
+/// A receive locks its records, and must not wait while the locks run out. Its turn begins only when there is room for a response.
+pub(crate) fn queue_turns(working_max: usize) -> Turns {
+    turns(working_max).needing_room(account(), PAGE_BYTES_MIN)
 }
 
 fn account() -> Account {

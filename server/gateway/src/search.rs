@@ -244,6 +244,8 @@ impl Search {
         page.next = (page.offsets_remaining > 0 || !remaining.offline.is_empty()).then(|| remaining.cursor());
         // An export keeps the rest for as long as its client stalls.
         remaining.scans.iter_mut().for_each(PartitionScan::release);
+
+        response_memory::await_room(bytes).await;
         Ok(page)
     }
 }

@@ -20,6 +20,7 @@ use super::progress::{Epochs, Offsets};
 use super::source::Source;
 use crate::read::within_budget;
 use crate::receipt::Receipt;
+use crate::response_memory;
 
 pub(crate) const PAGE_RECORDS_MAX: usize = 10_000;
 pub(crate) const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -363,6 +364,8 @@ impl Consumer {
             }
             Err(error) => return Err(error),
         }
+
+        response_memory::await_room(page.bytes).await;
         Ok(())
     }
 

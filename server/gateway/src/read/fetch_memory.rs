@@ -18,7 +18,7 @@ pub(crate) struct FetchMemory {
     overdraft: Option<Overdraft>,
 }
 
-/// Calls `fetch` once or twice. Returns when there is also room for a response.
+/// Calls `fetch` once or twice. If there are many records, it also waits for room for a response.
 pub(crate) async fn within_budget<F>(fetch: impl Fn() -> F) -> Result<(Fetched, FetchMemory), client::Error>
 where
     F: Future<Output = Result<Fetched, client::Error>>,
@@ -41,7 +41,7 @@ where
         memory.charge.set(size_bytes(&fetched));
     }
 
-    response_memory::await_room().await;
+    response_memory::await_room(first_bytes).await;
     Ok((fetched, memory))
 }
 

@@ -240,7 +240,6 @@ impl Stream {
         let Some((index, mut records, after)) = ahead.waiting.take() else {
             return Ok(None);
         };
-        response_memory::await_room().await;
 
         let piece_bytes = response_memory::piece_bytes();
         let mut piece = Vec::new();
@@ -250,6 +249,11 @@ impl Stream {
             bytes += RECORD_BYTES_MIN + size_bytes(&record);
             piece.push((index, record));
         }
+        // Only a piece that ends with a large record counts as a response.
+        if bytes > 2 * piece_bytes {
+            response_memory::await_room(bytes).await;
+        }
+
         let after_piece = records.as_slice().first().map_or(after, |record| record.offset);
         let shown = self
             .formats
