@@ -394,6 +394,17 @@ def five_hundred_slow_consumers_with_the_default_budget(cluster, _admin):
 
 
 @extended_scenario
+def a_consumer_stays_connected_while_its_socket_takes_nothing_for_over_a_minute(cluster, _admin):
+    node, _ = start_node(cluster, 64)
+    batch = large_batch()
+    create(node, "backlog", PARTITIONS, batch)
+
+    stalled = Crowd(Ports(node.port, node.http_port), Clients.slow_consumer, 1, "backlog", PARTITIONS, batch, True)
+    time.sleep(70)
+    assert all(stalled.finish())
+
+
+@extended_scenario
 def a_thousand_slow_streams_of_another_brokers_topic(cluster, admin):
     node, leader = cluster.form(combined=1, brokers=1, settings={"millstream.memory.bytes": 512 * MIB})
     topic = admin.create("remote", [leader.id])

@@ -20,8 +20,6 @@ use crate::protection::Protection;
 
 /// The maximum idle time of a new connection before its first request.
 const FIRST_REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
-/// The maximum time that a client may stall while reading a response.
-const WRITE_WAIT_MAX: Duration = Duration::from_secs(60);
 /// The idle timeout used when idle connections are never closed.
 const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
 
@@ -249,7 +247,9 @@ async fn limits(settings: &ConnectionSettings) -> ListenerLimits {
             frame_bytes_max: settings.request_bytes_max,
             first_request_wait_max: FIRST_REQUEST_WAIT_MAX.min(idle_max),
             idle_max,
-            write_wait_max: WRITE_WAIT_MAX.min(idle_max),
+            // A socket takes more data only when a third of its buffer is free. For a client that reads 16 KiB/s, that can take
+            // over a minute.
+            write_wait_max: idle_max,
         },
     }
 }

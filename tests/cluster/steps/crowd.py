@@ -82,7 +82,7 @@ class Clients:
         self._pipe.recv()
         self._finishing.set()
 
-    async def slow_consumer(self, _number, topic, partitions, batch):
+    async def slow_consumer(self, _number, topic, partitions, batch, is_stalled=False):
         """Fetches all partitions, each of which starts with `batch`. Returns the number of batches that it has got."""
         body = struct.pack(">iiiibi", -1, 500, 1, FETCH_BYTES, 0, 1) + wire._text(topic) + struct.pack(">i", partitions)
         body += b"".join(struct.pack(">iqi", partition, 0, MIB) for partition in range(partitions))
@@ -91,6 +91,8 @@ class Clients:
         async with self._connection(self._ports.kafka, is_slow=True) as (reader, writer):
             while not (count and self._finishing.is_set()):
                 writer.write(request)
+                if is_stalled:
+                    await self._finishing.wait()
                 await reader.readexactly(22 + len(topic))
                 for _ in range(partitions):
                     _, error, _, _, _, size = struct.unpack(">ihqqii", await reader.readexactly(30))
