@@ -2,8 +2,9 @@
 
 use crate::{Account, Budget};
 
-/// Records on their way to readers can be read again, so more memory for them would only be taken from the page cache.
-const READ_RECORDS_BYTES_MAX: usize = 128 << 20;
+/// Records on their way to readers can be read again, so more memory for them would only be taken from the page cache. The
+/// allocator also keeps as much again of their freed buffers, which many threads have filled.
+const READ_RECORDS_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
