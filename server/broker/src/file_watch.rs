@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use client::admin::{ClusterFault, FaultKind};
 use config::{REMOTE_STORAGE_KEY, TopicSettings};
+use deployment::report::TASKS_TOPIC;
 use metadata::image::ConfigResource;
-use plugin::report::TASKS_TOPIC;
 use storage::disk::is_full;
 use tokio::time::sleep;
 use tracing::error;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use deployment::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 use metadata::Image;
 use model::{BrokerId, PartitionIndex, TopicName};
-use plugin::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 
 use crate::node::Broker;
 

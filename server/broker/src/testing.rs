@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use client::Client;
 use config::{BrokerSettings, ServerProperties, Setting};
+use deployment::placement::Placement;
 use metadata::Replay;
 use metadata::image::FeaturesImage;
 use model::{BrokerId, Offset, TopicId, Uuid};
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
-use plugin::placement::Placement;
 use protocol::internal_records::metadata::register_broker_record::{BrokerEndpoint, BrokerFeature};
 use protocol::internal_records::metadata::{
     FeatureLevelRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,

@@ -11,8 +11,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use deployment::write_rules::{Binding, VALIDATORS_TOPIC, WriteRules, can_have_validator};
 use model::{ErrorCode, TopicName};
-use plugin::validator::{Binding, VALIDATORS_TOPIC, WriteRules, can_have_validator};
 use registry::Registry;
 use storage::ValidatedBatch;
 use tokio::sync::Semaphore;

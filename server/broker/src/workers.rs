@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use client::admin::ClusterFault;
+use deployment::write_rules::WriteRules;
 use model::{BrokerId, ErrorCode, PartitionIndex, ProducerId, TopicName};
 use network::{Answer, Dispatch};
-use plugin::validator::WriteRules;
 use protocol::{Request, Response};
 
 use crate::assignments::Assignments;

@@ -8,8 +8,8 @@ mod test;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use deployment::pipeline::PipelineName;
 use hyper::Method;
-use plugin::pipeline::PipelineName;
 
 use crate::http::{HttpArgs, HttpClient, Payload, items};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};

@@ -18,8 +18,8 @@ pub(crate) mod test;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use deployment::records::ProcessorName;
 use hyper::Method;
-use plugin::deployment::ProcessorName;
 use plugin::host::Digest;
 use serde_json::json;
 

@@ -261,7 +261,7 @@ impl FakeNode {
     async fn fetch(&self, request: FetchRequest) -> FetchResponse {
         let until = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap());
         loop {
-            if *request.topics[0].topic == *plugin::deployment::DEPLOYMENTS_TOPIC {
+            if *request.topics[0].topic == *deployment::records::DEPLOYMENTS_TOPIC {
                 self.holds_deployments
                     .subscribe()
                     .wait_for(|holds| !holds)

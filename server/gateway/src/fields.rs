@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use deployment::records::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
 use plugin::ModuleInfo;
-use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

@@ -14,8 +14,8 @@ use axum::http::{Request, StatusCode};
 use bytes::Bytes;
 use client::CallContext;
 use client::clock::now;
+use deployment::ProcessorName;
 use model::BrokerId;
-use plugin::ProcessorName;
 use plugin::logs::{KEPT_BYTES_MAX, KEPT_ENTRIES_MAX, Logs};
 
 use crate::consumers::Forwarded;

@@ -10,10 +10,10 @@ use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
+use deployment::running::DeploymentError;
 use model::{ErrorCode, TopicName};
 use pipeline::file::FileError;
 use plugin::ModuleError;
-use plugin::running::DeploymentError;
 use processors::coders::{ItemError, PluginUnavailable};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -580,8 +580,8 @@ impl From<processors::Error> for Problem {
     }
 }
 
-impl From<plugin::operation::FieldError> for Problem {
-    fn from(error: plugin::operation::FieldError) -> Self {
+impl From<deployment::operation::FieldError> for Problem {
+    fn from(error: deployment::operation::FieldError) -> Self {
         Problem::field(error.field, error.reason)
     }
 }

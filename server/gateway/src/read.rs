@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use client::admin::{ListedOffset, OffsetSpec};
 use client::{CallContext, Chunk, Client, Isolation, Start, Tail, TailOptions};
+use deployment::given_time;
 use memory::{Purpose, SubjectLimit, Turns};
 use model::record_batch::Record;
 use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use monitor::Monitor;
 use plugin::calendar::parse_millis;
-use plugin::given_time;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};

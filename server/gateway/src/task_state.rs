@@ -1,6 +1,6 @@
 //! The state and the lag of a task, as the status and the metrics show them.
 
-use plugin::running::{TaskPhase, TaskStatus};
+use deployment::running::{TaskPhase, TaskStatus};
 use serde::Serialize;
 use utoipa::ToSchema;
 

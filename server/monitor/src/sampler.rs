@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use client::admin::{ClusterState, GroupSample};
 use client::{CallContext, Client};
+use deployment::running::ProcessorStatus;
 use model::{GroupId, Monotonic, Offset, TopicPartition};
-use plugin::running::ProcessorStatus;
 use tokio::sync::{Notify, RwLock, RwLockReadGuard, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};

@@ -24,8 +24,8 @@ mod waiting;
 use std::collections::BTreeMap;
 
 use client::admin::ClusterSample;
+use deployment::running::ProcessorStatus;
 use model::{Monotonic, TopicPartition};
-use plugin::running::ProcessorStatus;
 use serde::{Deserialize, Serialize};
 
 use crate::transaction_documents::OpenTransaction;

@@ -13,13 +13,14 @@ pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 
+use deployment::operation::{Operation, WindowSpec};
+use deployment::pipeline::REPARTITION_SUFFIX;
+use deployment::records::{CLOCK_SKEW_MS, From as Start, StateSettings};
+use deployment::stage::{self, Action, Order, Source, Stage, StateAction, StateStep, Template, Writer};
+use deployment::{Deployment, ProcessorName};
 use model::TopicName;
-use plugin::deployment::{CLOCK_SKEW_MS, From as Start, StateSettings};
-use plugin::operation::{Operation, WindowSpec};
-use plugin::pipeline::REPARTITION_SUFFIX;
 use plugin::schemas::{InputFormat, OutputSchema};
-use plugin::stage::{self, Action, Order, Source, Stage, StateAction, StateStep, Template, Writer};
-use plugin::{Deployment, Digest, ModuleInfo, ProcessorName};
+use plugin::{Digest, ModuleInfo};
 
 use self::modules::Modules;
 use crate::file::chain::{Aggregator, Body, Join, MaxFuture, Module, Step, aggregation};

@@ -22,16 +22,16 @@ mod text;
 
 use std::collections::BTreeMap;
 
+use deployment::faults::Allowance;
+use deployment::records::{EXTRA_OUTPUTS_MAX, From as Start, Guarantee};
 use model::TopicName;
-use plugin::deployment::{EXTRA_OUTPUTS_MAX, From as Start, Guarantee};
-use plugin::faults::Allowance;
 use serde::Serialize;
 
 use self::chain::{Body, Located, MaxFuture, Step};
 use self::reader::Reader;
 use crate::yaml::Position;
 
-pub use plugin::pipeline::NAME_LENGTH_MAX;
+pub use deployment::pipeline::NAME_LENGTH_MAX;
 
 /// The JSON Schema of a file, for editors.
 pub const SCHEMA: &str = include_str!("../../../openapi/pipelines.schema.json");

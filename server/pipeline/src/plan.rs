@@ -10,9 +10,9 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use plugin::operation::Operation;
-use plugin::stage::{Stage, StateAction};
-use plugin::{Deployment, ProcessorName};
+use deployment::operation::Operation;
+use deployment::stage::{Stage, StateAction};
+use deployment::{Deployment, ProcessorName};
 use streams::TaskOptions;
 use streams::changelog::Progress;
 

@@ -17,11 +17,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use deployment::Deployment;
+use deployment::stage::{Action, LookupTable, Source, Stage, StageSteps, StateAction, Step, Steps};
 use expression::{Header, Payload, Record, Scope};
 use model::{Timestamp, TopicName};
 use plugin::schemas::Decoder;
-use plugin::stage::{Action, LookupTable, Source, Stage, StageSteps, StateAction, Step, Steps};
-use plugin::{Deployment, Digest, InstanceLimits, Row, Transform};
+use plugin::{Digest, InstanceLimits, Row, Transform};
 use streams::Plugin;
 use streams::emit::{WINDOW_END, WINDOW_START};
 
@@ -54,7 +55,7 @@ pub trait Resources {
         None
     }
 
-    /// Whether the rows and the results have [typed keys](plugin::typed_keys).
+    /// Whether the rows and the results have [typed keys](deployment::typed_keys).
     fn has_typed_keys(&self) -> bool {
         false
     }
@@ -128,7 +129,7 @@ struct Label {
 
 impl Label {
     fn blame(self, cause: impl fmt::Display) -> String {
-        plugin::stage::blame(self.index, self.kind, cause)
+        deployment::stage::blame(self.index, self.kind, cause)
     }
 }
 

@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
+use deployment::stage::{LookupTable, Stage, StageSteps};
+use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
 use model::{PartitionIndex, Timestamp, TopicName};
 use plugin::schemas::Catalog;
-use plugin::stage::{LookupTable, Stage, StageSteps};
-use plugin::{Deployment, Digest, InstanceLimits, InstanceSettings, Logs, Module, ProcessorName, Task, Transform};
+use plugin::{Digest, InstanceLimits, InstanceSettings, Logs, Module, Task, Transform};
 use streams::emit::{Emit, window_headers};
 use streams::trial::TrialError;
 use streams::{DeadLetter, DeadLetterSource, Definition, PipelineTrial, Plugin};

@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use crate::descriptor::{Descriptor, Task};
 use crate::logs::Logs;
 use crate::measurements::Measurements;
-use crate::operation::Kind;
 use crate::schemas::Catalog;
 use crate::script::Script;
 use crate::{Joiner, Partitioner, Serde, Transform, Validator, WindowAggregator};
@@ -123,17 +122,6 @@ impl World {
             World::Processor => "processor",
             World::Joiner => "joiner",
             World::KeyedJoiner => "keyed-joiner",
-        }
-    }
-
-    /// The kind of processor that runs such a module. `None` for topic plugins.
-    #[must_use]
-    pub const fn kind(self) -> Option<Kind> {
-        match self {
-            World::Partitioner | World::Serde | World::Validator => None,
-            World::WindowAggregator | World::KeyedAggregator | World::MigratingAggregator => Some(Kind::Aggregate),
-            World::Transform | World::Processor => Some(Kind::Transform),
-            World::Joiner | World::KeyedJoiner => Some(Kind::Join),
         }
     }
 }

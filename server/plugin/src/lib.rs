@@ -4,52 +4,32 @@
 //! are interchangeable. Every call handles a batch. Plugin replies are untrusted until [`batch`], [`output`] or their
 //! `check` methods have validated them.
 
-pub mod assignment;
 pub mod batch;
 pub mod builtin;
 // One source file for the SDK and the server, so that plugins and the HTTP API accept the same times.
 #[path = "../../../plugins/sdk/rust/src/calendar.rs"]
 pub mod calendar;
-pub mod closing;
 pub mod columns;
-pub mod dead_letter;
-pub mod deployment;
 pub mod descriptor;
 pub mod error;
-pub mod faults;
-pub mod given_time;
 pub mod host;
 pub mod joiner;
 pub mod json_field;
 pub mod keying;
 pub mod logs;
 pub mod measurements;
-pub mod operation;
 pub mod output;
 pub mod partitioner;
-pub mod pipeline;
-pub mod pipeline_status;
-pub mod placement;
-pub mod repeats;
-pub mod report;
-pub mod running;
 pub mod schemas;
 pub mod script;
 pub mod serde;
-pub mod stage;
 pub mod state;
-mod string_encoded;
-pub mod tally;
-pub mod time_fields;
 pub mod transform;
-pub mod trial;
-pub mod typed_keys;
 pub mod validator;
 pub mod window_aggregator;
 
 pub use batch::{Batch, BatchBuilder, BatchColumns, BatchFull, Row};
 pub use columns::{ColumnsError, NULL};
-pub use deployment::{Deployment, ProcessorName, TopicPlugins};
 pub use descriptor::{Descriptor, Parameter, Task};
 pub use error::{CallError, Failure, Rejection, Trap, TrapKind};
 pub use host::{Digest, Host, InstanceLimits, InstanceSettings, Module, ModuleError, ModuleInfo, ModuleLimits, World};
@@ -57,7 +37,6 @@ pub use joiner::Joiner;
 pub use keying::{Keying, Keys, KeysColumns};
 pub use logs::Logs;
 pub use measurements::Measurements;
-pub use operation::Operation;
 pub use output::{Header, Output, OutputBounds, OutputRow, RowsColumns};
 pub use partitioner::Partitioner;
 pub use serde::Serde;

@@ -96,7 +96,8 @@ pub struct Readable {
 }
 
 impl InputFormat {
-    pub(crate) fn is_default(&self) -> bool {
+    #[must_use]
+    pub fn is_default(&self) -> bool {
         *self == InputFormat::default()
     }
 }

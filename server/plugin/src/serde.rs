@@ -54,7 +54,7 @@ impl Datum {
     }
 }
 
-/// A decoded key in its [typed form](crate::typed_keys). A string loses its quotes, unless it would then read as other JSON:
+/// A decoded key in its typed form (`deployment::typed_keys`). A string loses its quotes, unless it would then read as other JSON:
 /// `"42"` and `42` are two keys, and each must be written as it was read.
 #[must_use]
 pub fn key_of_json(json: String) -> String {
@@ -71,7 +71,9 @@ pub fn json_of_key(key: &[u8]) -> Result<String, DatumError> {
     Ok(as_json(text).map_or_else(|| Value::from(text).to_string(), str::to_owned))
 }
 
-pub(crate) fn as_json(text: &str) -> Option<&str> {
+/// The text without surrounding white space, if it is JSON.
+#[must_use]
+pub fn as_json(text: &str) -> Option<&str> {
     serde_json::from_str::<&RawValue>(text).ok().map(RawValue::get)
 }
 

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::{CallContext, FetchLimits, Start, Topic};
+use deployment::running::DeploymentError;
 use model::TopicName;
 use pipeline::trial::TopicRecord;
 use pipeline::trial::preview::Sample;
 use plugin::logs::{LogEntry, Logs};
-use plugin::running::DeploymentError;
 use plugin::script::{Script, UPLOADED_FILE};
 use plugin::{Digest, InstanceSettings, Module};
 use registry::{Inquirer, NodeCatalog};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use client::admin::Move;
 use client::{CallContext, Client};
+use deployment::placement::{Layout, PartitionLayout, Placement};
+use deployment::running::Deployed;
 use model::BrokerId;
 use model::causes::describe;
-use plugin::placement::{Layout, PartitionLayout, Placement};
-use plugin::running::Deployed;
 use tracing::{info, warn};
 
 use crate::back_off::BackOff;

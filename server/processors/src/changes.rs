@@ -23,12 +23,13 @@ use std::time::Duration;
 
 use client::CallContext;
 use client::conditional::Append;
+use deployment::dead_letter::RedriveProgress;
+use deployment::pipeline::{PipelineName, StoredPipeline};
+use deployment::records::{DEPLOYMENTS_TOPIC, DeploymentsKey, encode_value};
+use deployment::write_rules::VALIDATORS_TOPIC;
+use deployment::{Deployment, ProcessorName, TopicPlugins};
 use model::{BrokerId, Offset, TopicName};
-use plugin::dead_letter::RedriveProgress;
-use plugin::deployment::{DEPLOYMENTS_TOPIC, DeploymentsKey, encode_value};
-use plugin::pipeline::{PipelineName, StoredPipeline};
-use plugin::validator::VALIDATORS_TOPIC;
-use plugin::{Deployment, Digest, ProcessorName, TopicPlugins};
+use plugin::Digest;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 

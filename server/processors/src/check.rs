@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use deployment::faults::Allowance;
+use deployment::operation::{FieldError, JoinSpec, Kind};
+use deployment::records::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
+use deployment::running::{Deployed, DeploymentError};
+use deployment::stage::StateAction;
 use model::checksum::crc32c;
 use model::{PartitionIndex, TopicName, spelling};
-use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
 use plugin::descriptor::Task;
-use plugin::faults::Allowance;
 use plugin::host::ModuleInfo;
-use plugin::operation::{FieldError, JoinSpec, Kind};
-use plugin::running::{Deployed, DeploymentError};
 use plugin::script::LINES_ABOVE;
-use plugin::stage::StateAction;
 use plugin::{Digest, InstanceLimits, InstanceSettings, Logs, Measurements, ModuleError, Parameter};
 use registry::NodeCatalog;
 use streams::TaskOptions;
@@ -335,9 +335,9 @@ fn check_state(known: &Deployment, deployment: &Deployment) -> Result<(), Deploy
 #[cfg(test)]
 mod tests {
     use super::*;
+    use deployment::operation::{EmitSpec, Operation, WindowSpec};
+    use deployment::records::From;
     use model::Timestamp;
-    use plugin::deployment::From;
-    use plugin::operation::{EmitSpec, Operation, WindowSpec};
     use plugin::{Descriptor, World};
 
     fn module(world: World) -> ModuleInfo {
@@ -385,8 +385,8 @@ mod tests {
                 ..Operation::default()
             },
             config: [("aggregate".to_owned(), "count".to_owned())].into(),
-            state: plugin::deployment::StateSettings::default(),
-            guarantee: plugin::deployment::Guarantee::AtLeastOnce,
+            state: deployment::records::StateSettings::default(),
+            guarantee: deployment::records::Guarantee::AtLeastOnce,
             max_future_ms: None,
             paused: false,
             previous: None,
@@ -574,7 +574,7 @@ mod tests {
     fn the_line_of_a_steps_code_is_no_setting_of_its_state() {
         let hash = |name: &str, value: &str| {
             let stored = br#"{"version":1,"input":"in","from":"earliest","output":"out","paused":false}"#;
-            let mut deployment: Deployment = plugin::deployment::decode_value(stored).unwrap();
+            let mut deployment: Deployment = deployment::records::decode_value(stored).unwrap();
             deployment.config.insert(name.to_owned(), value.to_owned());
             settings_hash(&deployment)
         };

@@ -14,11 +14,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use client::Topic;
+use deployment::TopicPlugins;
+use deployment::running::DeploymentError;
 use model::{Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::measurements::{Measurement, SeriesName};
-use plugin::running::DeploymentError;
 use plugin::serde::{Datum, Part};
-use plugin::{Batch, BatchBuilder, Digest, ModuleError, Partitioner, Serde, TopicPlugins, Trap, Validator};
+use plugin::{Batch, BatchBuilder, Digest, ModuleError, Partitioner, Serde, Trap, Validator};
 use tokio::sync::Semaphore;
 
 use crate::error::blocking;

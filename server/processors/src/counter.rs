@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use client::{CallContext, Client, Error, FetchLimits, Isolation, Start};
+use deployment::pipeline_status::UnreadCount;
 use model::record_batch::Record;
 use model::{Offset, TopicPartition};
-use plugin::pipeline_status::UnreadCount;
 use tokio::time::{Instant, timeout_at};
 
 /// How much one request reads.

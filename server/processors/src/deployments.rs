@@ -8,19 +8,19 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use model::record_batch::Record;
-use model::{Offset, TopicId, TopicName};
-use plugin::closing::{ClosingProgress, ClosingRequest, ClosingSurvey};
-use plugin::dead_letter::RedriveProgress;
-use plugin::deployment::{
+use deployment::closing::{ClosingProgress, ClosingRequest, ClosingSurvey};
+use deployment::dead_letter::RedriveProgress;
+use deployment::pipeline::{DeployedPipeline, PipelineName, REPARTITION_SUFFIX, StoredPipeline};
+use deployment::placement::{NextChange, Placement};
+use deployment::records::{
     CHANGELOG_SUFFIX, DEPLOYMENTS_TOPIC, Deployment, DeploymentsKey, LOCK_KEY, ProcessorName, TopicPlugins,
     decode_value,
 };
-use plugin::pipeline::{DeployedPipeline, PipelineName, REPARTITION_SUFFIX, StoredPipeline};
-use plugin::placement::{NextChange, Placement};
-use plugin::repeats::StoredHistory;
-use plugin::running::{Deployed, ModuleUser, TaskStatus};
-use plugin::validator::{Binding, WriteRules};
+use deployment::repeats::StoredHistory;
+use deployment::running::{Deployed, ModuleUser, TaskStatus};
+use deployment::write_rules::{Binding, WriteRules};
+use model::record_batch::Record;
+use model::{Offset, TopicId, TopicName};
 use plugin::{Digest, Logs, Measurements};
 use registry::Registry;
 use tokio::sync::watch;
@@ -254,7 +254,7 @@ impl State {
         record: &Record,
         modules: &Arc<Modules>,
         registry: &Arc<Registry>,
-    ) -> Result<(), plugin::deployment::RecordError> {
+    ) -> Result<(), deployment::records::RecordError> {
         let key = DeploymentsKey::decode(record.key.as_deref().unwrap_or_default())?;
         match (key, &record.value) {
             (DeploymentsKey::Processor(name), None) => {

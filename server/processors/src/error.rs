@@ -1,10 +1,11 @@
 //! Why a request about modules, processors, pipelines or topic plugins fails.
 
+use deployment::ProcessorName;
+use deployment::operation::FieldError;
+use deployment::running::DeploymentError;
 use model::TopicName;
 use pipeline::file::FileError;
-use plugin::operation::FieldError;
-use plugin::running::DeploymentError;
-use plugin::{Digest, ProcessorName};
+use plugin::Digest;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use client::{CallContext, Client, Error, FetchLimits, Fetched, Isolation, Start};
+use deployment::placement::{Layout, Placement};
+use deployment::records::{DEPLOYMENTS_TOPIC, LOCK_KEY};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
-use plugin::deployment::{DEPLOYMENTS_TOPIC, LOCK_KEY};
-use plugin::placement::{Layout, Placement};
 use tokio::sync::watch;
 use tracing::{info, warn};
 

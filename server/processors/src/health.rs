@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
 use client::admin::{ClusterFault, FaultKind};
+use deployment::faults::{Fault, Impact};
+use deployment::running::ProcessorStatus;
+use deployment::write_rules::{Binding, WriteRules};
 use model::{BrokerId, PartitionIndex, TopicName};
-use plugin::faults::{Fault, Impact};
 use plugin::logs::Level;
-use plugin::running::ProcessorStatus;
-use plugin::validator::{Binding, WriteRules};
 use tracing::warn;
 
 use crate::deployments::Processor;

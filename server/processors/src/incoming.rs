@@ -12,8 +12,8 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use deployment::records::{ModuleRecord, PIECE_BYTES_MAX};
 use plugin::Digest;
-use plugin::deployment::{ModuleRecord, PIECE_BYTES_MAX};
 use plugin::host::MODULE_BYTES_MAX;
 use sha2::{Digest as _, Sha256};
 

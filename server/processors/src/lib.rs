@@ -1,6 +1,6 @@
 //! Modules, deployments, pipelines, the tasks that run them, dead letters and topic plugins.
 //!
-//! The crate reaches its cluster only through [`client`], a [`plugin::placement::Placement`] and a [`Committer`].
+//! The crate reaches its cluster only through [`client`], a [`deployment::placement::Placement`] and a [`Committer`].
 //!
 //! ```text
 //! __millstream_plugins ──► follower ──► modules: files, loaded while in use ──────────────┐

@@ -9,10 +9,10 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 
+use deployment::records::{ModuleRecord, PLUGINS_TOPIC, PluginsKey, RecordError, decode_value};
+use deployment::running::DeploymentError;
 use model::Offset;
 use model::record_batch::Record;
-use plugin::deployment::{ModuleRecord, PLUGINS_TOPIC, PluginsKey, RecordError, decode_value};
-use plugin::running::DeploymentError;
 use plugin::{Digest, Host, Module, ModuleError, ModuleInfo};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
@@ -283,7 +283,7 @@ impl Follower for Modules {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use plugin::deployment::encode_value;
+    use deployment::records::encode_value;
 
     use super::*;
 

@@ -1,9 +1,9 @@
 //! The rights that a processor needs, and the caller on whose behalf it runs.
 
 use client::{CallContext, Client};
+use deployment::records::Owner;
+use deployment::{Deployment, ProcessorName};
 use model::TopicName;
-use plugin::deployment::Owner;
-use plugin::{Deployment, ProcessorName};
 use security::Operation::{self, Create, Describe, Read, Write};
 use security::{Denial, Interface, Principal, Resource};
 

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use client::Isolation;
 use client::admin::OffsetSpec;
+use deployment::ProcessorName;
+use deployment::pipeline::{DeployedPipeline, PipelineName};
+use deployment::pipeline_status::{PipelineStatus, StageStatus, UnreadCount};
+use deployment::placement::Placement;
+use deployment::report::ReportKey;
+use deployment::running::ProcessorStatus;
 use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
-use plugin::ProcessorName;
-use plugin::pipeline::{DeployedPipeline, PipelineName};
-use plugin::pipeline_status::{PipelineStatus, StageStatus, UnreadCount};
-use plugin::placement::Placement;
-use plugin::report::ReportKey;
-use plugin::running::ProcessorStatus;
 
 use crate::counter::Counter;
 use crate::error::{Error, Refusal};

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use client::admin::NewTopic;
 use client::{CallContext, Client, ProduceRecord, Producer, ProducerOptions};
+use deployment::placement::Placement;
+use deployment::report::{TASKS_TOPIC, TaskReport};
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
-use plugin::placement::Placement;
-use plugin::report::{TASKS_TOPIC, TaskReport};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 

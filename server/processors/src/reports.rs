@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use deployment::ProcessorName;
+use deployment::placement::{Layout, PartitionLayout, Placement};
+use deployment::report::{ReportKey, TASKS_TOPIC, TaskReport};
+use deployment::running::{Deployed, TaskPhase, TaskStatus};
 use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex};
-use plugin::ProcessorName;
-use plugin::placement::{Layout, PartitionLayout, Placement};
-use plugin::report::{ReportKey, TASKS_TOPIC, TaskReport};
-use plugin::running::{Deployed, TaskPhase, TaskStatus};
 use tokio::sync::watch;
 
 use crate::deployments::Processor;

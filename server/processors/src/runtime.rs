@@ -6,10 +6,10 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
+use deployment::placement::Placement;
+use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use deployment::report::TASKS_TOPIC;
 use plugin::Host;
-use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
-use plugin::placement::Placement;
-use plugin::report::TASKS_TOPIC;
 use registry::{Registry, Remote};
 use tokio::sync::watch;
 use tokio::task::JoinSet;

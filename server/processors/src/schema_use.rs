@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use client::{CallContext, Client};
+use deployment::Deployment;
 use model::TopicName;
 use model::record_batch::Record;
+use plugin::Header;
 use plugin::schemas::{Decode, Decoder, InputFormat, OutputSchema, SCHEMA_HEADER};
-use plugin::{Deployment, Header};
 use registry::{Registry, Wanted};
 use schemas::store::{Code, DEFAULT_CONTEXT, Deleted, Source, Store, Version, Which, topic_of};
 use schemas::{Framed, Part, Schema, SchemaKey, Style};

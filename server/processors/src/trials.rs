@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::CallContext;
+use deployment::running::DeploymentError;
+use deployment::trial::{TrialRecord, TrialReport};
+use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
 use model::{Offset, PartitionIndex};
-use plugin::running::DeploymentError;
 use plugin::schemas::InputFormat;
 use plugin::state::StateQuery;
-use plugin::trial::{TrialRecord, TrialReport};
-use plugin::{Batch, Deployment, InstanceSettings, Module, ModuleError, ProcessorName};
+use plugin::{Batch, InstanceSettings, Module, ModuleError};
 use schemas::store::topic_of;
 use security::{Operation, Resource};
 use streams::trial::Trial;

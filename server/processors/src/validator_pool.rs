@@ -3,11 +3,12 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use deployment::TopicPlugins;
+use deployment::records::is_same_topic;
+use deployment::running::DeploymentError;
+use deployment::write_rules::{Admission, BoundValidator};
 use model::{TopicId, TopicName};
-use plugin::deployment::is_same_topic;
-use plugin::running::DeploymentError;
-use plugin::validator::{Admission, BoundValidator};
-use plugin::{Digest, InstanceSettings, TopicPlugins, Validator};
+use plugin::{Digest, InstanceSettings, Validator};
 use registry::{Inquirer, NodeCatalog, Registry};
 use tokio::sync::Semaphore;
 use tracing::warn;

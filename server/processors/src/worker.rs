@@ -20,10 +20,10 @@ use std::time::Duration;
 
 use client::admin::{ClusterFault, ClusterState, FaultKind};
 use client::{Client, Options};
+use deployment::assignment::{RELEASE_MARK, WorkerIdentity};
+use deployment::placement::Placement;
 use model::BrokerId;
 use plugin::Host;
-use plugin::assignment::{RELEASE_MARK, WorkerIdentity};
-use plugin::placement::Placement;
 use security::Accounts;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use plugin::operation::{CalendarUnit, EmitSpec, FieldError, JoinKind, JoinSpec, Operation, WindowSpec};
+use deployment::operation::{CalendarUnit, EmitSpec, FieldError, JoinKind, JoinSpec, Operation, WindowSpec};
 use plugin::state::{LEFT_STORE, RIGHT_STORE, TABLE_STORE, WINDOWS_STORE};
 
 use crate::changelog::Layout;
@@ -51,7 +51,7 @@ pub struct Session {
     pub emit: Emit,
 }
 
-/// See [`plugin::operation::TableSpec`].
+/// See [`deployment::operation::TableSpec`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Table {
     pub history_ms: Option<i64>,

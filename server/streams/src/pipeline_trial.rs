@@ -13,11 +13,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use deployment::closing::ClosingRequest;
+use deployment::stage::{Source, StageSteps, StepCounts};
+use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
 use model::{Monotonic, Offset, PartitionIndex, Timestamp, TopicName};
-use plugin::closing::ClosingRequest;
-use plugin::stage::{Source, StageSteps, StepCounts};
-use plugin::{Deployment, ProcessorName};
 
 use crate::changelog::ChangelogRecord;
 use crate::emit::window_headers;

@@ -61,11 +61,11 @@ pub use upstream::{TimeMark, Upstream};
 use std::ops::Range;
 use std::time::Duration;
 
+use deployment::operation::TimeSource;
+use deployment::tally::Tally;
 use model::{Monotonic, Offset, Timestamp};
 use plugin::Batch;
-use plugin::operation::TimeSource;
 use plugin::state::{StatePage, StateQuery};
-use plugin::tally::Tally;
 
 use crate::changelog::ChangelogRecord;
 use crate::definition::Definition;

@@ -36,7 +36,7 @@ impl Trial {
     /// If the plugin does not fit the definition.
     pub fn new(mut options: TaskOptions, plugin: Plugin, now: Timestamp) -> Result<Self, RestoreError> {
         options.limits.commit_bytes =
-            usize::try_from(*plugin::deployment::StateSettings::COMMIT_BYTES.end()).unwrap_or(usize::MAX);
+            usize::try_from(*deployment::records::StateSettings::COMMIT_BYTES.end()).unwrap_or(usize::MAX);
         options.keeps_late_rows = true;
         Ok(Trial {
             task: Task::restore(options, plugin, Box::new(MemoryStore::new()), [])?,

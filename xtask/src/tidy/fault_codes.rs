@@ -17,9 +17,9 @@ const FORMS: &[(&str, &str)] = &[
     ("server/client/src/admin/health.rs", "=>"),
     ("server/gateway/src/routes/", "code:"),
     ("server/monitor/src/", "code:"),
-    ("server/plugin/src/", "code:"),
-    ("server/plugin/src/faults", "incomplete("),
-    ("server/plugin/src/faults.rs", "=> ("),
+    ("server/deployment/src/", "code:"),
+    ("server/deployment/src/faults", "incomplete("),
+    ("server/deployment/src/faults.rs", "=> ("),
     ("server/processors/src/", "code:"),
 ];
 

@@ -7,10 +7,10 @@ use std::str::FromStr;
 use anyhow::Context;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use deployment::records::From;
 use hyper::{Method, StatusCode};
 use model::{Timestamp, TopicName};
 use pipeline::size::size_argument;
-use plugin::deployment::From;
 use plugin::host::{Digest, MODULE_BYTES_MAX};
 use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
+use deployment::operation::TimeSource;
 use model::TopicName;
-use plugin::operation::TimeSource;
 use serde_json::{Map, Value, json};
 
 use crate::config::topic_name;

@@ -1,9 +1,9 @@
 //! `wasm replay`, `shadow`, `compare`, `promote` and `rollback`.
 
 use clap::{Args, Subcommand};
+use deployment::records::From;
 use hyper::Method;
 use model::TopicName;
-use plugin::deployment::From;
 use serde_json::{Value, json};
 
 use super::Processor;
@@ -137,7 +137,7 @@ async fn shadow(api: &HttpClient, args: ShadowArgs) -> anyhow::Result<()> {
 async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
     let times = [("since", args.since), ("until", args.until)].into_iter();
     let query: Vec<_> = times
-        .filter_map(|(name, time)| Some(format!("{name}={}", plugin::given_time::unambiguous(time?))))
+        .filter_map(|(name, time)| Some(format!("{name}={}", deployment::given_time::unambiguous(time?))))
         .collect();
     let path = format!("{}/shadow/comparison?{}", args.processor.name.path(), query.join("&"));
     let found = api.get(&path).await?;

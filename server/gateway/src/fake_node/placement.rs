@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use deployment::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
+use deployment::records::ProcessorName;
+use deployment::report::TASKS_TOPIC;
 use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use plugin::deployment::ProcessorName;
-use plugin::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
-use plugin::report::TASKS_TOPIC;
 
 use super::{FakeNode, NODE_ID};
 

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::clock::now;
+use deployment::running::{ProcessorStatus, TaskStatus};
 use model::BrokerId;
 use plugin::measurements::{Measurement, SeriesName};
-use plugin::running::{ProcessorStatus, TaskStatus};
 use processors::Plugins;
 use processors::coders::Coders;
 

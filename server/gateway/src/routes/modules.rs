@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderName, StatusCode};
-use plugin::running::ModuleUser;
+use deployment::running::ModuleUser;
 use plugin::script::{Script, UPLOADED_FILE};
 use plugin::{ModuleInfo, Parameter};
 use serde::Serialize;

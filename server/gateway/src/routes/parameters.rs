@@ -3,10 +3,11 @@
 use axum::extract::{FromRequestParts, MatchedPath, Path, Query};
 use axum::http::request::Parts;
 use client::CallContext;
+use deployment::ProcessorName;
+use deployment::pipeline::REPARTITION_SUFFIX;
+use deployment::records::CHANGELOG_SUFFIX;
 use model::{BrokerId, GroupId, TopicName};
-use plugin::deployment::CHANGELOG_SUFFIX;
-use plugin::pipeline::REPARTITION_SUFFIX;
-use plugin::{Digest, ProcessorName};
+use plugin::Digest;
 use serde::de::DeserializeOwned;
 
 use super::topics::is_own_topic;

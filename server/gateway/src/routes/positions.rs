@@ -1,7 +1,7 @@
 //! Parses the query parameters that name a partition, a position or a period.
 
+use deployment::records::FromError;
 use model::{PartitionIndex, Timestamp};
-use plugin::deployment::FromError;
 
 use crate::problem::Problem;
 use crate::read::{Cursor, From, parse_time};

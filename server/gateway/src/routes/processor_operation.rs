@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use deployment::operation::{JoinSpec, RekeySpec, TableSpec, WindowSpec};
 use model::TopicName;
-use plugin::operation::{JoinSpec, RekeySpec, TableSpec, WindowSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -29,7 +29,7 @@ pub(crate) struct ProcessorWindow {
     /// Required for calendar windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<CalendarUnit>, nullable = false)]
-    unit: Option<plugin::operation::CalendarUnit>,
+    unit: Option<deployment::operation::CalendarUnit>,
     /// An IANA name such as `Europe/Berlin`. Required for calendar windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

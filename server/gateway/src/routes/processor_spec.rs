@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
+use deployment::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
+use deployment::records::{CLOCK_SKEW_MS, Deployment, EXTRA_OUTPUTS_MAX, From, Guarantee, StateSettings};
 use model::TopicName;
 use plugin::ModuleLimits;
-use plugin::deployment::{CLOCK_SKEW_MS, Deployment, EXTRA_OUTPUTS_MAX, From, Guarantee, StateSettings};
-use plugin::operation::{EmitSpec, INTERVAL_MS, Kind, Operation};
 use plugin::schemas::OutputSchema;
 use processors::Omitted;
 use serde::{Deserialize, Deserializer};

@@ -3,11 +3,12 @@
 use axum::Json;
 use axum::extract::State;
 use client::{CallContext, FetchLimits, Isolation, Start};
+use deployment::Deployment;
+use deployment::records::From;
+use deployment::trial::TrialRecord;
 use model::{Arrivals, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
-use plugin::deployment::From;
 use plugin::logs::LogEntry;
-use plugin::trial::TrialRecord;
-use plugin::{Batch, BatchBuilder, Deployment};
+use plugin::{Batch, BatchBuilder};
 use processors::check_time;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};

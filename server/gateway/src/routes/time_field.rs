@@ -1,7 +1,7 @@
 //! A time in a request body: milliseconds since 1970, or an RFC 3339 string.
 
+use deployment::given_time;
 use plugin::calendar::parse_millis;
-use plugin::given_time;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;

@@ -2,10 +2,10 @@
 
 use axum::Json;
 use axum::extract::State;
+use deployment::TopicPlugins;
+use deployment::running::Deployed;
 use model::TopicName;
 use monitor::stats::meter::complete_sum;
-use plugin::TopicPlugins;
-use plugin::running::Deployed;
 use processors::coders::Role;
 use security::Operation::Describe;
 use serde::Serialize;

@@ -7,9 +7,9 @@ use axum::http::StatusCode;
 use client::CallContext;
 use client::admin::TransactionAbort;
 use client::clock::now;
+use deployment::ProcessorName;
 use model::{Offset, PartitionIndex, TopicPartition};
 use monitor::transaction_documents::{PartitionProducers, TransactionDetail, TransactionSummary};
-use plugin::ProcessorName;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 

@@ -14,9 +14,9 @@ use bytes::Bytes;
 use client::clock::now;
 use client::fetcher::record_bytes;
 use client::{FetchLimits, Start};
+use deployment::records::CLOCK_SKEW_MS;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicPartition};
-use plugin::deployment::CLOCK_SKEW_MS;
 
 use super::{Matcher, Order, Tally};
 use crate::read::{Error, FetchMemory, Reader, size_bytes, within_budget};

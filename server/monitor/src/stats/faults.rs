@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use client::admin::{ClusterFault, ClusterState, FaultKind};
+use deployment::faults::Impact;
+use deployment::running::ProcessorStatus;
 use model::{BrokerId, Timestamp, TopicName};
-use plugin::faults::Impact;
-use plugin::running::ProcessorStatus;
 use serde::Serialize;
 use utoipa::ToSchema;
 

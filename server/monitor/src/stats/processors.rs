@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use deployment::pipeline::REPARTITION_SUFFIX;
+use deployment::running::{Deployed, ProcessorStatus, TaskStatus};
 use model::PartitionIndex;
-use plugin::pipeline::REPARTITION_SUFFIX;
-use plugin::running::{Deployed, ProcessorStatus, TaskStatus};
 use serde::{Deserialize, Serialize};
 
 use super::meter::{DAY_MS, HOUR_MS, Meter, Tick, known_sum};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use deployment::operation::Kind;
 use expression::nearest;
-use plugin::operation::Kind;
 use plugin::{ModuleInfo, World};
 
 use crate::file::chain::{Body, Module, Step};
@@ -69,7 +69,7 @@ impl Modules {
             Body::Wasm(_) => (Kind::Transform, "a transform"),
             _ => (Kind::Aggregate, "a window aggregator"),
         };
-        if info.world.kind() != Some(kind) {
+        if Kind::of_world(info.world) != Some(kind) {
             return refusal(&format!("is a {}, but `{}` needs {wanted}", info.world, step.kind));
         }
         let mut errors = config_errors(module, info);

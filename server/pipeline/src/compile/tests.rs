@@ -1,7 +1,7 @@
 //! The processors of each shape of pipeline, and the rules for modules.
 
-use plugin::deployment::{Guarantee, decode_value, encode_value};
-use plugin::faults::Allowance;
+use deployment::faults::Allowance;
+use deployment::records::{Guarantee, decode_value, encode_value};
 use plugin::{Descriptor, Parameter, World};
 use serde_json::{Value, json};
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use deployment::operation::Operation;
+use deployment::stage::{Action, Template};
 use expression::Aggregation;
 use model::TopicName;
 use plugin::ModuleLimits;
-use plugin::operation::Operation;
 use plugin::script::{LINES_ABOVE, Script};
-use plugin::stage::{Action, Template};
 
 use super::{FileError, Pipeline};
 use crate::run::SCOPE;

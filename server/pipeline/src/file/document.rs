@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use deployment::faults::Allowance;
+use deployment::records::{From as Start, Guarantee};
 use model::TopicName;
-use plugin::deployment::{From as Start, Guarantee};
-use plugin::faults::Allowance;
 
 use super::chain::MaxFuture;
 use super::expressions::Role;

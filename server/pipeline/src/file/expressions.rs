@@ -2,8 +2,8 @@
 //!
 //! An invalid expression is recorded as an error and still returned, so that the rest of its step can be checked.
 
+use deployment::stage::Template;
 use expression::{Aggregation, CompileError, Expression, Scope, nearest};
-use plugin::stage::Template;
 
 use super::quoting::{self, json_string, quoted};
 use super::reader::Reader;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use deployment::stage::{Action, Template};
 use expression::{Expression, Uses, ValuePath};
 use model::TopicName;
-use plugin::stage::{Action, Template};
 
 use super::chain::{Aggregator, Body, aggregation};
 use super::{FileError, Pipeline};

@@ -1,7 +1,7 @@
 //! Reads the window of an aggregate and the settings of a join. The rules are those of a processor.
 
+use deployment::operation::{CalendarUnit, EmitSpec, INTERVAL_MS, JoinKind, JoinSpec, Operation, WindowSpec};
 use model::TopicName;
-use plugin::operation::{CalendarUnit, EmitSpec, INTERVAL_MS, JoinKind, JoinSpec, Operation, WindowSpec};
 use streams::Definition;
 
 use super::reader::{DURATION_MS_MAX, Fields, Reader};

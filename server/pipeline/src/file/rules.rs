@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use deployment::operation::{EmitSpec, JoinKind, JoinSpec};
+use deployment::pipeline::REPARTITION_SUFFIX;
+use deployment::records::{CHANGELOG_SUFFIX, DEAD_LETTER_SUFFIX};
+use deployment::stage::{Action, Template};
 use expression::Expression;
 use model::TopicName;
-use plugin::deployment::{CHANGELOG_SUFFIX, DEAD_LETTER_SUFFIX};
-use plugin::operation::{EmitSpec, JoinKind, JoinSpec};
-use plugin::pipeline::REPARTITION_SUFFIX;
-use plugin::stage::{Action, Template};
 
 use super::chain::{Body, Join, Located, Step};
 use super::{FileError, Pipeline, ROUTES_MAX};

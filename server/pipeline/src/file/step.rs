@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use deployment::operation::WindowSpec;
+use deployment::records::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
+use deployment::stage::{Action, Branch, Template};
 use expression::Scope;
 use model::TopicName;
 use plugin::ModuleLimits;
-use plugin::deployment::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
-use plugin::operation::WindowSpec;
 use plugin::script::Script;
-use plugin::stage::{Action, Branch, Template};
 
 use super::chain::{Aggregator, Body, Join, Located, Module, Step};
 use super::expressions::Role;

@@ -1,9 +1,9 @@
 //! Short descriptions of steps and their settings, in the words of the file.
 
+use deployment::operation::{JoinSpec, Operation, WindowSpec};
+use deployment::records::Guarantee;
+use deployment::stage::{Action, Branch, Template};
 use model::TopicName;
-use plugin::deployment::Guarantee;
-use plugin::operation::{JoinSpec, Operation, WindowSpec};
-use plugin::stage::{Action, Branch, Template};
 
 use super::chain::{Aggregator, Body, Module, Step};
 use super::document::GUARANTEES;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use deployment::stage::{Action, Source, Stage, StateAction, StateStep};
+use deployment::{Deployment, ProcessorName};
 use plugin::script::LINES_ABOVE;
-use plugin::stage::{Action, Source, Stage, StateAction, StateStep};
-use plugin::{Deployment, ProcessorName};
 
 use crate::file::summary::{brief, of_action, of_template};
 

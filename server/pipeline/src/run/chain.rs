@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use deployment::stage::{self, Action, CountChange, DEDUPE_KEY_HEADER, Fate, INPUT_BLAME, Stepped, Steps, TIME_BLAME};
+use deployment::typed_keys::{self, marked_for_join};
 use expression::{Budget, Expression, Payload, Record};
 use model::{Offset, Timestamp};
 use plugin::calendar::parse_millis;
@@ -14,8 +16,6 @@ use plugin::columns::ROWS_MAX;
 use plugin::error::{lossy, shorten};
 use plugin::output::OUTPUT_BYTES_MAX;
 use plugin::schemas::Decoder;
-use plugin::stage::{self, Action, CountChange, DEDUPE_KEY_HEADER, Fate, INPUT_BLAME, Stepped, Steps, TIME_BLAME};
-use plugin::typed_keys::{self, marked_for_join};
 use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection, Trap, TrapKind};
 
 use super::module::ModuleStep;

@@ -10,9 +10,9 @@
 use std::sync::PoisonError;
 
 use bytes::Bytes;
+use deployment::stage::{DEDUPE_KEY_HEADER, DEDUPE_STORE};
 use model::Timestamp;
 use plugin::error::lossy;
-use plugin::stage::{DEDUPE_KEY_HEADER, DEDUPE_STORE};
 use plugin::state::{Clock, SharedState, State, StateError, Timer};
 use plugin::{Batch, CallError, Header, Output, OutputRow, Rejection, Row, Transform, Trap, TrapKind};
 use streams::window::TIME_MS_MAX;

@@ -1,4 +1,4 @@
-//! Shows a plugin plain keys in a stage that has [typed ones](plugin::typed_keys).
+//! Shows a plugin plain keys in a stage that has [typed ones](deployment::typed_keys).
 //!
 //! A key that the plugin passes on keeps its type. Any other is a string.
 
@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use deployment::typed_keys::{key_before_join, of_string, quoted, to_plain, unquoted, value_before_join};
 use model::{Offset, Timestamp};
 use plugin::state::{Clock, KeyRange, Scanned, SharedState, State, StateError, Timer};
-use plugin::typed_keys::{key_before_join, of_string, quoted, to_plain, unquoted, value_before_join};
 use plugin::{
     Accumulated, Batch, BatchBuilder, CallError, Firing, Joiner, Keying, Keys, KeysColumns, NULL, Output, Pane,
     Rejection, Transform, Trap, TrapKind, WindowAggregator,

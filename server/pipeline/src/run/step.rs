@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use deployment::stage::{self, Action, LookupTable};
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
 use plugin::schemas::Decoder;
-use plugin::stage::{self, Action, LookupTable};
 use sha2::{Digest as _, Sha256};
 
 use super::module::ModuleStep;

@@ -1,7 +1,7 @@
 //! Expressions, and lists and objects of them.
 
+use deployment::stage;
 use expression::{Budget, Computed, Error, Expression, Record};
-use plugin::stage;
 
 use super::SCOPE;
 

@@ -3,13 +3,14 @@
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use deployment::ProcessorName;
+use deployment::stage::{Action, Branch, Fate, StateStep, Stepped, Template};
 use model::{Offset, PartitionIndex};
 use plugin::builtin::{self, FieldKey, JsonAggregate};
-use plugin::stage::{Action, Branch, Fate, StateStep, Stepped, Template};
 use plugin::state::{Clock, SharedState, StateQuery, Timer};
 use plugin::{
     Batch, BatchBuilder, CallError, Firing, FiringReason, Joiner, NULL, Output, OutputBounds, OutputRow, Pane,
-    ProcessorName, Rejection, Trap, TrapKind, Window, WindowAggregator,
+    Rejection, Trap, TrapKind, Window, WindowAggregator,
 };
 use proptest::prelude::*;
 use streams::definition::Session;

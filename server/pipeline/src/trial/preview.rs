@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use deployment::stage::Steps;
+use deployment::typed_keys::to_plain;
+use deployment::{Deployment, ProcessorName};
 use model::{Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::logs::{Event, LogEntry, Logs};
-use plugin::stage::Steps;
-use plugin::typed_keys::to_plain;
-use plugin::{BatchBuilder, CallError, Deployment, Module, Output, OutputRow, ProcessorName};
+use plugin::{BatchBuilder, CallError, Module, Output, OutputRow};
 use streams::trial::TrialError;
 
 use super::{Environment, TopicRecord, TrialSettings, opened, stores_typed_keys};
@@ -25,7 +26,7 @@ const LOGS_WITHHELD: &str =
     "what this step prints could show its hidden secret; write the value itself to see the lines";
 
 /// What a preview runs on. The records of a partition are in the order of their offsets. They have
-/// [typed keys](plugin::typed_keys) if the stages store such keys.
+/// [typed keys](deployment::typed_keys) if the stages store such keys.
 #[derive(Default)]
 pub struct Sources {
     pub input: Vec<Sample>,

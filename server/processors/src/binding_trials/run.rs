@@ -3,12 +3,12 @@
 use std::slice;
 
 use bytes::Bytes;
+use deployment::running::DeploymentError;
 use model::record_batch::RecordHeader;
 use model::{Offset, PartitionIndex};
 use pipeline::trial::TopicRecord;
 use pipeline::trial::preview::Sample;
 use plugin::partitioner::Topic;
-use plugin::running::DeploymentError;
 use plugin::serde::{Datum, DatumError, Part};
 use plugin::{InstanceSettings, Module, Partitioner, Serde, Trap, Validator};
 

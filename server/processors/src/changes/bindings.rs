@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::log_bounds::{bounds, partitions_of};
+use deployment::operation::Kind;
+use deployment::stage::Action;
+use deployment::write_rules::can_have_validator;
+use deployment::{Deployment, TopicPlugins};
 use model::TopicName;
-use plugin::operation::Kind;
-use plugin::stage::Action;
-use plugin::validator::can_have_validator;
-use plugin::{Deployment, Digest, TopicPlugins};
+use plugin::Digest;
 
 use super::deploying::check_parameters;
 use super::{Stored, Writer, releases, topics};

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::CallContext;
+use deployment::records::PreviousVersion;
+use deployment::running::Deployed;
+use deployment::{Deployment, ProcessorName};
 use model::PartitionIndex;
-use plugin::deployment::PreviousVersion;
-use plugin::running::Deployed;
-use plugin::{Deployment, Descriptor, ProcessorName};
+use plugin::Descriptor;
 
 use super::shadow::Shadow;
 use super::start::first_offsets;

@@ -1,15 +1,15 @@
-//! Looks up the offsets that [`plugin::repeats`] needs, and stores its findings before the deployment that causes them.
+//! Looks up the offsets that [`deployment::repeats`] needs, and stores its findings before the deployment that causes them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::admin::OffsetSpec;
 use client::log_bounds::{offsets, partitions_of};
+use deployment::records::{DeploymentsKey, From, encode_value};
+use deployment::repeats::{Change, Histories, StoredHistory, TopicOffsets};
+use deployment::running::Deployed;
+use deployment::{Deployment, ProcessorName};
 use model::TopicName;
-use plugin::deployment::{DeploymentsKey, From, encode_value};
-use plugin::repeats::{Change, Histories, StoredHistory, TopicOffsets};
-use plugin::running::Deployed;
-use plugin::{Deployment, ProcessorName};
 
 use super::{ProcessorChange, Writer, topics};
 use crate::error::Error;

@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::conditional::Append;
 use client::{CallContext, Client, FetchLimits, Start};
+use deployment::records::LOCK_KEY;
 use model::{BrokerId, Offset};
-use plugin::deployment::LOCK_KEY;
 use tokio::time::{Instant, sleep};
 
 use super::log::{Entry, InternalTopic};

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use client::admin::OffsetSpec;
 use client::conditional::{Append, ConditionalBatch};
 use client::{CallContext, Client, Isolation};
+use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use model::record_batch::{BatchBuilder, BatchOptions};
 use model::{BrokerId, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
-use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 
 use super::transactional;
 use crate::error::{Error, Refusal};

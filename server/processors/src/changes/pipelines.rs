@@ -26,12 +26,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::CallContext;
+use deployment::pipeline::{DeployedPipeline, Intent, PipelineName, StoredPipeline};
+use deployment::records::From;
+use deployment::report::ReportKey;
+use deployment::{Deployment, ProcessorName};
 use model::TopicName;
 use model::causes::describe;
-use plugin::deployment::From;
-use plugin::pipeline::{DeployedPipeline, Intent, PipelineName, StoredPipeline};
-use plugin::report::ReportKey;
-use plugin::{Deployment, Digest, ProcessorName};
+use plugin::Digest;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 

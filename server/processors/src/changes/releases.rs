@@ -1,8 +1,9 @@
 //! Refuses a change that a node of release 0.3.0 would ignore or fail on. Any node can get any task, so all of them count.
 
+use deployment::stage::{Action, Stage};
+use deployment::{Deployment, TopicPlugins};
 use model::TopicName;
-use plugin::stage::{Action, Stage};
-use plugin::{Deployment, Digest, Module, TopicPlugins};
+use plugin::{Digest, Module};
 
 use crate::coders::Role;
 use crate::error::{Error, Refusal, blocking};

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::CallContext;
+use deployment::records::From;
+use deployment::{Deployment, ProcessorName};
 use model::TopicName;
-use plugin::deployment::From;
-use plugin::{Deployment, Digest, ProcessorName};
+use plugin::Digest;
 
 use super::deploying::{after, check, check_room};
 use super::shadow::Shadow;

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use client::admin::{ConfigResource, NewTopic};
+use deployment::records::NAME_LENGTH_MAX;
+use deployment::{Deployment, ProcessorName};
 use model::TopicName;
-use plugin::deployment::NAME_LENGTH_MAX;
-use plugin::{Deployment, ProcessorName};
 
 use super::Writer;
 use super::start::{await_start, first_offsets};

@@ -9,9 +9,9 @@ use std::time::Duration;
 use client::admin::OffsetSpec;
 use client::log_bounds::partitions_of;
 use client::{FetchLimits, Isolation, Start};
+use deployment::records::From;
+use deployment::{Deployment, ProcessorName};
 use model::{Gather, TopicPartition};
-use plugin::deployment::From;
-use plugin::{Deployment, ProcessorName};
 use tokio::time::{sleep, timeout};
 
 use super::{Writer, topics};

@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
+use deployment::records::{DeploymentsKey, encode_value};
+use deployment::running::Deployed;
 use model::causes::describe;
 use model::{TopicId, TopicName};
-use plugin::deployment::{DeploymentsKey, encode_value};
-use plugin::running::Deployed;
 use tracing::warn;
 
 use super::Writer;

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use client::admin::{ConfigResource, NewTopic};
 use client::log_bounds::partitions_of;
 use client::{CallContext, Client, FetchLimits, Isolation, Start, Topic};
+use deployment::operation::TimeSource;
+use deployment::records::{CHANGELOG_SUFFIX, StateSettings};
+use deployment::running::DeploymentError;
+use deployment::{Deployment, ProcessorName};
 use model::{ErrorCode, Offset, TopicId, TopicName};
-use plugin::deployment::{CHANGELOG_SUFFIX, StateSettings};
-use plugin::operation::TimeSource;
-use plugin::running::DeploymentError;
-use plugin::{Deployment, ProcessorName};
 use streams::changelog::ChangelogKey;
 use tokio::time::{Instant, sleep};
 

@@ -16,10 +16,10 @@ use client::{
     BatchOutcome, CallContext, Client, EncodedBatch, FetchLimits, Isolation, ProduceRecord, ProducerOptions, Start,
     TransactionError, TransactionalProducer,
 };
+use deployment::ProcessorName;
+use deployment::dead_letter::RedriveProgress;
+use deployment::records::{DeploymentsKey, encode_value};
 use model::{BrokerId, Offset, TopicName};
-use plugin::ProcessorName;
-use plugin::dead_letter::RedriveProgress;
-use plugin::deployment::{DeploymentsKey, encode_value};
 use tokio::time::Instant;
 
 use super::log::InternalTopic;
@@ -167,7 +167,7 @@ async fn is_unchanged(client: &Client, batch: &ConditionalBatch, end: Offset) ->
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use plugin::deployment::DEPLOYMENTS_TOPIC;
+    use deployment::records::DEPLOYMENTS_TOPIC;
 
     use super::*;
     use crate::tasks::tests::node::TestNode;

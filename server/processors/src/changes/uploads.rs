@@ -4,11 +4,11 @@
 //! repeated upload of an incomplete module starts from the beginning.
 
 use bytes::Bytes;
+use deployment::pipeline::{PipelineName, StoredPipeline};
+use deployment::records::{ModuleRecord, PIECE_BYTES_MAX, PluginsKey, encode_value};
+use deployment::running::DeploymentError;
 use model::causes::describe;
 use pipeline::file::script::SCRIPT_PREFIX;
-use plugin::deployment::{ModuleRecord, PIECE_BYTES_MAX, PluginsKey, encode_value};
-use plugin::pipeline::{PipelineName, StoredPipeline};
-use plugin::running::DeploymentError;
 use plugin::script::Script;
 use plugin::{Digest, ModuleInfo};
 use tracing::warn;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use deployment::running::DeploymentError;
 use model::TopicName;
 use plugin::measurements::{Measurement, SeriesName};
-use plugin::running::DeploymentError;
 use plugin::{Digest, InstanceSettings, Module, ModuleError, Partitioner, Serde, Validator};
 use registry::{Inquirer, NodeCatalog, Registry};
 use tokio::sync::Semaphore;

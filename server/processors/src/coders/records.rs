@@ -1,15 +1,15 @@
 //! Applies a topic's serdes and partitioner to whole records, for tasks, lookup tables and previews.
 //!
-//! Values are JSON, and a draft has a [typed key](plugin::typed_keys). As over HTTP, nulls bypass the serdes, and the partitioner sees the
+//! Values are JSON, and a draft has a [typed key](deployment::typed_keys). As over HTTP, nulls bypass the serdes, and the partitioner sees the
 //! encoded record. Unlike a request, a task has nobody who would send a skipped record again, so each one gets its own answer.
 
 use bytes::Bytes;
 use client::{Fetched, ProduceRecord, Topic};
+use deployment::typed_keys::{of_string, to_plain};
 use model::{Offset, TopicName};
 use plugin::Batch;
 use plugin::schemas::{DECODED_BYTES_MAX, Readable};
 use plugin::serde::{Datum, DatumError, json_of_key, key_of_json};
-use plugin::typed_keys::{of_string, to_plain};
 
 use super::{Bound, Coders, ItemError, NewRow, PluginUnavailable, Role};
 

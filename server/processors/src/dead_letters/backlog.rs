@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use client::log_bounds::{Bounds, bounds, partitions_of};
 use client::{CallContext, Client, FetchLimits, Isolation, Start, Topic};
+use deployment::ProcessorName;
+use deployment::dead_letter::RedriveProgress;
+use deployment::records::names_topic;
 use model::record_batch::Record;
 use model::{Offset, TopicPartition};
-use plugin::ProcessorName;
-use plugin::dead_letter::RedriveProgress;
-use plugin::deployment::names_topic;
 
 use crate::counter::Counter;
 use crate::error::{Error, Refusal};

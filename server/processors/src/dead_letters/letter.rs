@@ -3,12 +3,12 @@
 use std::str::FromStr;
 
 use client::ProduceRecord;
-use model::record_batch::{Record, RecordHeader};
-use model::{PartitionIndex, Timestamp};
-use plugin::dead_letter::{
+use deployment::dead_letter::{
     OFFSET, OMITTED, OUTPUT, PARTITION, REASON, REDRIVE_OFFSET, REDRIVE_TARGET, REKEY_ARRIVAL, RedriveTarget,
     TIMESTAMP, TOPIC, VERSION, WINDOW_START,
 };
+use model::record_batch::{Record, RecordHeader};
+use model::{PartitionIndex, Timestamp};
 
 /// A record of a dead-letter topic. Any client can write there, so every header may be missing.
 pub struct Letter<'a> {

@@ -19,10 +19,10 @@ use std::sync::Arc;
 use client::admin::ConfigResource;
 use client::log_bounds::{Bounds, partitions_of};
 use client::{CallContext, Client, ProduceRecord};
+use deployment::ProcessorName;
+use deployment::dead_letter::{Offsets, RedriveProgress, RedriveTarget, UnconfirmedRedrive};
+use deployment::running::Deployed;
 use model::{ErrorCode, Gather, TopicName, TopicPartition};
-use plugin::ProcessorName;
-use plugin::dead_letter::{Offsets, RedriveProgress, RedriveTarget, UnconfirmedRedrive};
-use plugin::running::Deployed;
 
 use super::backlog::{Backlog, Scan};
 use super::letter::{Letter, copied_offset};

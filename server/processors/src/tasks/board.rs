@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use deployment::ProcessorName;
+use deployment::report::{ReportKey, TaskAssignment, TaskReport};
+use deployment::running::{TaskPhase, TaskStatus};
+use deployment::stage::StageProgress;
 use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicPartition};
-use plugin::ProcessorName;
-use plugin::report::{ReportKey, TaskAssignment, TaskReport};
-use plugin::running::{TaskPhase, TaskStatus};
-use plugin::stage::StageProgress;
 use plugin::state::{QueryError, StatePage, StateQuery};
 use streams::{Refusal, Refused, Rejections, Task};
 use tokio::sync::watch;

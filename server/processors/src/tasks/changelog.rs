@@ -14,9 +14,9 @@
 //! own a partition, the slower one is refused and must restore. The one with the lower epoch then finds itself fenced.
 
 use bytes::Bytes;
+use deployment::records::names_topic;
 use model::record_batch::{BatchBuilder, BatchOptions, Record};
 use model::{LeaderEpoch, Timestamp, TopicId};
-use plugin::deployment::names_topic;
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
 use streams::{ChangelogRecord, Commit, TaskEpoch, TaskOptions};
 

@@ -1,10 +1,10 @@
-//! Tells the task of a stage about a request to close the windows, and how far the other tasks are. See [`plugin::closing`].
+//! Tells the task of a stage about a request to close the windows, and how far the other tasks are. See [`deployment::closing`].
 
 use std::time::Duration;
 
 use client::{Isolation, Start};
+use deployment::closing::{Clearance, ClosingId, ClosingRequest};
 use model::{Monotonic, Offset};
-use plugin::closing::{Clearance, ClosingId, ClosingRequest};
 use streams::Task;
 use streams::task::ClosingOrder;
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use client::conditional::{Append, ConditionalBatch};
 use client::{Filled, Outcome, ProduceRecord, RecordError, RecordSlot};
+use deployment::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
+use deployment::running::TaskPhase;
 use model::causes::describe;
 use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
-use plugin::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use plugin::logs::Level;
-use plugin::running::TaskPhase;
 use plugin::schemas::SCHEMA_HEADER;
 use plugin::{Header, Window};
 use security::quotas::QuotaKind;
@@ -316,7 +316,7 @@ impl Job {
             .stage
             .as_ref()
             .and_then(|it| it.sender_of(result.output));
-        let blamed = step.map(|(index, kind)| plugin::stage::blame(index, kind, reason));
+        let blamed = step.map(|(index, kind)| deployment::stage::blame(index, kind, reason));
         self.entry.results().reject(blamed.as_deref().unwrap_or(reason));
         self.sender().refused_result(result, record, output, reason)
     }

@@ -5,13 +5,14 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use client::ProduceRecord;
-use model::record_batch::RecordHeader;
-use model::{ErrorCode, Offset, PartitionIndex, TopicName};
-use plugin::dead_letter::{
+use deployment::dead_letter::{
     LATE_OFFSET, LATE_PARTITION, LATE_PREFIX, LATE_PROCESSOR, LATE_REASON, LATE_TOPIC, MODULE, OFFSET, OMITTED, OUTPUT,
     PARTITION, PREFIX, PROCESSOR, REASON, TIMESTAMP, TOPIC, VERSION, WINDOW_END, WINDOW_START,
 };
-use plugin::{Deployment, Header, ProcessorName};
+use deployment::{Deployment, ProcessorName};
+use model::record_batch::RecordHeader;
+use model::{ErrorCode, Offset, PartitionIndex, TopicName};
+use plugin::Header;
 use streams::{DeadLetter, DeadLetterSource, ResultRow};
 
 /// The maximum key size kept when the value is omitted.

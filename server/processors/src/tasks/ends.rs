@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use client::admin::OffsetSpec;
 use client::{CallContext, Client, Isolation};
+use deployment::placement::Placement;
 use model::{Gather, PartitionIndex, TopicName, TopicPartition};
-use plugin::placement::Placement;
 use streams::TopicEnds;
 
 use super::board::TaskEntry;

@@ -10,10 +10,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use client::{FetchLimits, Fetched, Isolation, Start};
+use deployment::operation::TimeSource;
 use model::causes::describe;
 use model::{ErrorCode, LeaderEpoch, Monotonic, Offset, TopicPartition};
 use plugin::logs::Level;
-use plugin::operation::TimeSource;
 use security::quotas::QuotaKind;
 use streams::Task;
 use tracing::warn;

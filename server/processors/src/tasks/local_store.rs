@@ -18,9 +18,9 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use deployment::ProcessorName;
 use fjall::Database;
 use model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
-use plugin::ProcessorName;
 use streams::{ChangelogRecord, ScanLimit, Store, StoreError};
 use tracing::{info, warn};
 

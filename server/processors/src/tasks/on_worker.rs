@@ -7,9 +7,9 @@
 //! - A task takes over the id only while the group confirms that it is this worker's. A stale worker fences the right one at
 //!   most once, with a request that was already under way.
 
+use deployment::Deployment;
+use deployment::records::Guarantee;
 use model::causes::describe;
-use plugin::Deployment;
-use plugin::deployment::Guarantee;
 
 use super::run::{Halt, Job};
 use super::supervisor::TaskParts;

@@ -11,17 +11,18 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use client::{FetchLimits, Fetched, Isolation, Start};
+use deployment::Deployment;
+use deployment::records::{
+    DEPLOYMENTS_TOPIC, DeploymentsKey, From, PLUGINS_TOPIC, StateSettings, decode_value, encode_value,
+};
+use deployment::running::DeploymentError;
+use deployment::stage::StageSteps;
 use memory::Budget;
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
-use plugin::deployment::{
-    DEPLOYMENTS_TOPIC, DeploymentsKey, From, PLUGINS_TOPIC, StateSettings, decode_value, encode_value,
-};
+use plugin::Digest;
 use plugin::logs::Level;
-use plugin::running::DeploymentError;
-use plugin::stage::StageSteps;
-use plugin::{Deployment, Digest};
 use sha2::{Digest as _, Sha256};
 use streams::changelog::{ChangelogError, ChangelogKey, Progress};
 use streams::{

@@ -9,15 +9,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use deployment::dead_letter::RedriveTarget;
+use deployment::operation::WindowSpec;
+use deployment::report::TaskAssignment;
+use deployment::running::TaskPhase;
+use deployment::{Deployment, ProcessorName};
 use memory::Charge;
 use model::causes::describe;
 use model::{Offset, PartitionIndex, TopicPartition};
-use plugin::dead_letter::RedriveTarget;
 use plugin::logs::Level;
-use plugin::operation::WindowSpec;
-use plugin::report::TaskAssignment;
-use plugin::running::TaskPhase;
-use plugin::{Deployment, Logs, Measurements, ProcessorName};
+use plugin::{Logs, Measurements};
 use security::quotas::QuotaKind;
 use streams::{Calendar, Definition, Effect, Task};
 use tokio::sync::watch;

@@ -8,15 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use deployment::Deployment;
+use deployment::pipeline::{DeployedPipeline, PipelineName};
+use deployment::running::{DeploymentError, TaskStatus};
+use deployment::stage::{LookupTable, Order, Source, StageSteps, Writer};
 use model::causes::describe;
 use model::{Monotonic, Offset, Timestamp, TopicName};
 use pipeline::run::{Resources, with_plain_keys};
 use plugin::logs::Level;
-use plugin::pipeline::{DeployedPipeline, PipelineName};
-use plugin::running::{DeploymentError, TaskStatus};
 use plugin::schemas::Decoder;
-use plugin::stage::{LookupTable, Order, Source, StageSteps, Writer};
-use plugin::{Deployment, Digest, InstanceLimits, InstanceSettings, Module, ModuleError, Transform};
+use plugin::{Digest, InstanceLimits, InstanceSettings, Module, ModuleError, Transform};
 use streams::{Definition, Plugin, ResultRow, Task};
 use tokio::time::timeout;
 
@@ -41,7 +42,7 @@ const SAMPLED_RESULTS_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct StageRun {
     pub(super) tables: Vec<Arc<Table>>,
-    /// See [`plugin::typed_keys`].
+    /// See [`deployment::typed_keys`].
     pub(super) has_typed_keys: bool,
     /// `None` until the pipeline's text has been read.
     pub(super) key_uses: Option<Vec<pipeline::file::fields::KeyUse>>,
@@ -288,9 +289,9 @@ fn is_held(readers: &[TaskStatus], source: (u8, i32), record_bytes: u64) -> bool
 
 #[cfg(test)]
 mod tests {
+    use deployment::running::TaskPhase;
+    use deployment::stage::{Laggard, StageProgress};
     use model::{BrokerId, PartitionIndex};
-    use plugin::running::TaskPhase;
-    use plugin::stage::{Laggard, StageProgress};
 
     use super::*;
 

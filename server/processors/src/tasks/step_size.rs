@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use plugin::stage::Stage;
+use deployment::stage::Stage;
 use streams::Definition;
 
 /// The smallest step, unless its rows would be added to more than `FOLDS_MIN` windows in total.

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{CallContext, Client, FetchLimits, Fetched, Isolation, Start};
+use deployment::placement::{Layout, Placement, TopicLayout};
+use deployment::stage::LookupTable;
 use memory::{Charge, Purpose, Shortage, Turns};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
 use plugin::Host;
-use plugin::placement::{Layout, Placement, TopicLayout};
-use plugin::stage::LookupTable;
 use security::Operation;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};

@@ -18,11 +18,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use deployment::operation::{EmitSpec, Operation, WindowSpec};
+use deployment::records::{DEPLOYMENTS_TOPIC, Deployment, From, Guarantee, ProcessorName, StateSettings, encode_value};
+use deployment::running::{TaskPhase, TaskStatus};
 use model::Offset;
 use plugin::Digest;
-use plugin::deployment::{DEPLOYMENTS_TOPIC, Deployment, From, Guarantee, ProcessorName, StateSettings, encode_value};
-use plugin::operation::{EmitSpec, Operation, WindowSpec};
-use plugin::running::{TaskPhase, TaskStatus};
 use streams::{ChangelogRecord, ScanLimit, Store as _, StoreError};
 
 use super::changelog::Ids;

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use client::{FetchLimits, ProduceRecord, Start};
+use deployment::operation::Kind;
+use deployment::{Deployment, ProcessorName, typed_keys};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, TopicName};
-use plugin::operation::Kind;
 use plugin::schemas::{Decoder, SCHEMA_HEADER};
-use plugin::{Deployment, ProcessorName, typed_keys};
 use streams::{DeadLetter, DeadLetterSource};
 
 use super::rows::Step;

@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use client::conditional::{Append, ConditionalBatch};
 use client::{BatchOutcome, EncodedBatch, Producer, ProducerOptions, TransactionalProducer};
+use deployment::running::TaskPhase;
 use model::causes::describe;
 use plugin::logs::Level;
-use plugin::running::TaskPhase;
 use tokio::time::timeout;
 use tracing::debug;
 

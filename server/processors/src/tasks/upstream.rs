@@ -15,12 +15,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Client, Isolation, Start};
+use deployment::operation::{JoinSpec, WindowSpec};
+use deployment::placement::Placement;
+use deployment::running::{Deployed, TaskStatus};
+use deployment::stage::{Stage, StateAction};
+use deployment::{Deployment, ProcessorName};
 use model::{Monotonic, Offset, PartitionIndex, TopicName, TopicPartition};
-use plugin::operation::{JoinSpec, WindowSpec};
-use plugin::placement::Placement;
-use plugin::running::{Deployed, TaskStatus};
-use plugin::stage::{Stage, StateAction};
-use plugin::{Deployment, ProcessorName};
 use streams::task::{SILENT_AFTER, TimeMark, Upstream};
 use streams::{Task, TopicEnds};
 use tokio::task::JoinSet;
@@ -269,10 +269,10 @@ fn have_read(tasks: &[TaskStatus], topics: &[TopicName], ends: &TopicEnds) -> bo
 
 #[cfg(test)]
 mod tests {
+    use deployment::records::decode_value;
     use model::Timestamp;
     use pipeline::compile::compile;
     use pipeline::file::Pipeline;
-    use plugin::deployment::decode_value;
 
     use super::*;
 

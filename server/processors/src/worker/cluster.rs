@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use client::admin::{ConfigChange, ConfigResource, NewTopic};
 use client::{CallContext, Client, Error, Node};
+use deployment::placement::Placement;
+use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use deployment::report::TASKS_TOPIC;
 use model::causes::describe;
 use model::{BrokerId, ErrorCode, Gather, TopicName};
-use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
-use plugin::placement::Placement;
-use plugin::report::TASKS_TOPIC;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 

@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::group_member::Membership;
 use client::{CallContext, Client, Error, GroupMemberOptions};
+use deployment::assignment::{Assignment, TaskCounts, WorkerIdentity};
+use deployment::placement::Placement;
+use deployment::records::{decode_value, encode_value};
 use model::causes::describe;
 use model::{ErrorCode, Gather, GroupId, LeaderEpoch};
-use plugin::assignment::{Assignment, TaskCounts, WorkerIdentity};
-use plugin::deployment::{decode_value, encode_value};
-use plugin::placement::Placement;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::Topic;
+use deployment::ProcessorName;
+use deployment::assignment::Assignment;
+use deployment::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 use model::{BrokerId, LeaderEpoch, PartitionIndex};
-use plugin::ProcessorName;
-use plugin::assignment::Assignment;
-use plugin::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
@@ -263,8 +263,8 @@ impl Layout for Snapshot {
 #[cfg(test)]
 mod tests {
     use client::Partition;
+    use deployment::assignment::WorkerIdentity;
     use model::{TopicId, TopicName};
-    use plugin::assignment::WorkerIdentity;
 
     use super::*;
 

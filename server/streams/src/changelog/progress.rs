@@ -15,12 +15,12 @@
 //! text        | length u32 | UTF-8 … |
 //! ```
 //!
-//! The [tally](plugin::tally) follows, with a u64 for each number. Release 0.2.0 cannot read such a value, so a topic keeps the tally in a header.
+//! The [tally](deployment::tally) follows, with a u64 for each number. Release 0.2.0 cannot read such a value, so a topic keeps the tally in a header.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
+use deployment::operation::TimeSource;
+use deployment::tally::Tally;
 use model::{Offset, Timestamp};
-use plugin::operation::TimeSource;
-use plugin::tally::Tally;
 
 use super::{ChangelogError, TaskEpoch, VERSION, offset, time, version};
 use crate::emit::Emit;

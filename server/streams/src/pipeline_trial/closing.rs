@@ -1,7 +1,7 @@
 //! Closes the windows of a trial as nodes do it, so that records can follow.
 
+use deployment::closing::{Clearance, ClosingId, ClosingRequest, StageEnds};
 use model::Offset;
-use plugin::closing::{Clearance, ClosingId, ClosingRequest, StageEnds};
 
 use super::PipelineTrial;
 use crate::task::{ClosingOrder, Task};

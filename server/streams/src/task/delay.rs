@@ -3,8 +3,8 @@
 //! Arrivals are rounded up to a second, so one row gives the delay only to within a second. Rows from different parts of a second
 //! narrow that down. A load of old records has no steady delay, because its event times run faster than its arrivals.
 
+use deployment::operation::TimeSource;
 use plugin::Row;
-use plugin::operation::TimeSource;
 
 use super::operator::Core;
 use super::outcome::DISORDER_MS_MAX;

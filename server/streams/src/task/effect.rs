@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use deployment::typed_keys::{key_before_join, value_before_join};
 use model::{Offset, PartitionIndex, Timestamp};
-use plugin::typed_keys::{key_before_join, value_before_join};
 use plugin::{Header, OutputRow, Window};
 
 use crate::changelog::{ChangelogRecord, PaneRecords};
@@ -157,7 +157,7 @@ pub struct DeadLetter {
 }
 
 impl DeadLetter {
-    /// Undoes [`plugin::typed_keys::marked_for_join`].
+    /// Undoes [`deployment::typed_keys::marked_for_join`].
     pub(super) fn unmark(&mut self) {
         let value = self.value.take();
         self.key = self.key.take().map(|key| key_before_join(key, value.as_deref()));

@@ -1,8 +1,8 @@
 //! Asks an aggregator for the results of windows.
 
 use bytes::Bytes;
+use deployment::stage::StateAction;
 use model::Offset;
-use plugin::stage::StateAction;
 use plugin::state::{StateEntry, StatePage};
 use plugin::{CallError, Firing, FiringReason, Output, OutputBounds, Trap, TrapKind, WindowAggregator};
 

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use deployment::operation::TimeSource;
 use model::{Monotonic, Timestamp};
-use plugin::operation::TimeSource;
 
 use super::TaskOptions;
 use super::operator::Operator;

@@ -2,7 +2,7 @@
 //!
 //! It is only a warning sign. Keys share a small table, and a restored task starts with an empty one.
 
-use plugin::tally::rank;
+use deployment::tally::rank;
 
 const SLOTS: usize = 256;
 /// This many late rows in a row are no accident.

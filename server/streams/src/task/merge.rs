@@ -9,9 +9,9 @@
 //! A table with history is read ahead of the stream, so that its rows count even if they are out of order. The table gets half of
 //! the history that the grace period leaves. The other half is for stream rows that are out of order.
 
+use deployment::operation::TimeSource;
 use model::{Offset, Timestamp};
 use plugin::Batch;
-use plugin::operation::TimeSource;
 
 use super::operator::{Core, Operator};
 use super::setback::Halt;

@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use deployment::tally::{Tally, TaskPartition};
 use model::{Arrivals, Monotonic, Offset, Timestamp};
 use plugin::builtin::JsonPairs;
 use plugin::state::{StatePage, StateQuery};
-use plugin::tally::{Tally, TaskPartition};
 use plugin::{Batch, CallError, InstanceSettings, Joiner, Module, ModuleError, Transform, WindowAggregator};
 
 use super::busy_keys::BusyKeys;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use deployment::Deployment;
+use deployment::operation::{FieldError, Operation, TimeSource};
+use deployment::stage::{Source, Stage, StateAction};
 use model::{Offset, PartitionIndex};
-use plugin::Deployment;
-use plugin::operation::{FieldError, Operation, TimeSource};
-use plugin::stage::{Source, Stage, StateAction};
 
 use crate::changelog::TaskEpoch;
 use crate::definition::Definition;
@@ -136,7 +136,7 @@ pub struct TaskOptions {
     pub epoch: TaskEpoch,
     /// Identifies the plugin and its settings. A rejection reason from another revision is not restored.
     pub revision: u64,
-    /// See [`plugin::tally::Tally::set_settings`].
+    /// See [`deployment::tally::Tally::set_settings`].
     pub settings: [u64; 2],
     pub limits: Limits,
     pub stage: Option<StageOptions>,
@@ -243,7 +243,7 @@ impl TaskOptions {
             .is_some_and(|options| options.stage.stores_typed_keys)
     }
 
-    /// Whether the rows are [marked for a join](plugin::typed_keys::marked_for_join).
+    /// Whether the rows are [marked for a join](deployment::typed_keys::marked_for_join).
     pub(crate) fn has_marked_rows(&self) -> bool {
         let is_join = matches!(
             self.definition,

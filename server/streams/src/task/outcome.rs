@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use deployment::dead_letter::REKEY_ARRIVAL;
+use deployment::operation::TimeSource;
+use deployment::tally::{RecordCounts, SampledKey};
+use deployment::time_fields::TimeField;
 use model::{Offset, Timestamp};
 use plugin::calendar::unix_millis;
-use plugin::dead_letter::REKEY_ARRIVAL;
 use plugin::json_field::{JsonFields, split_unit};
-use plugin::operation::TimeSource;
-use plugin::tally::{RecordCounts, SampledKey};
-use plugin::time_fields::TimeField;
 use plugin::{Batch, Header, Keys, Rejection, Row};
 
 use super::operator::Core;
@@ -31,12 +31,12 @@ pub(super) const DISORDER_MS_MAX: u64 = 30 * 365 * 86_400_000;
 #[derive(Clone, Default)]
 pub(super) struct Outcome {
     pub stream_time: Option<Timestamp>,
-    /// See [`Core::withholds_time`] and [`plugin::tally::Tally::withheld_time`].
+    /// See [`Core::withholds_time`] and [`deployment::tally::Tally::withheld_time`].
     withholds_time: bool,
     withheld_time: Option<Timestamp>,
     /// The task's very first event time, if this call has seen it.
     first_time: Option<Timestamp>,
-    /// See [`plugin::tally::Tally::behind_ms`].
+    /// See [`deployment::tally::Tally::behind_ms`].
     behind_ms: u64,
     pub had_harmful_disorder: bool,
     pub has_found_partner: bool,

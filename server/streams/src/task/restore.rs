@@ -3,9 +3,9 @@
 //! Records are applied in log order, from the start or from the end of the local store. Each commit starts with its
 //! progress record. Commits from a fenced owner (a lower epoch after a higher one) are skipped.
 
+use deployment::stage::StageSteps;
+use deployment::tally::{Tally, TaskPartition};
 use model::Offset;
-use plugin::stage::StageSteps;
-use plugin::tally::{Tally, TaskPartition};
 
 use super::aligned::Aggregation;
 use super::busy_keys::BusyKeys;

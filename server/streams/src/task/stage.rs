@@ -34,9 +34,9 @@ pub use silence::SILENT_AFTER;
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
+use deployment::operation::JoinKind;
+use deployment::stage::{Source, Stage, StageProgress, StageSteps};
 use model::{Offset, Timestamp, TopicName};
-use plugin::operation::JoinKind;
-use plugin::stage::{Source, Stage, StageProgress, StageSteps};
 use plugin::state::SharedState;
 use plugin::{Batch, CallError, Output, Rejection, Transform};
 

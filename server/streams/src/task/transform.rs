@@ -10,9 +10,9 @@ mod stores;
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use deployment::stage::{DEDUPE_KEY_HEADER, StateAction};
 use model::{Offset, Timestamp};
 use plugin::output::OUTPUT_BYTES_MAX;
-use plugin::stage::{DEDUPE_KEY_HEADER, StateAction};
 use plugin::state::{Clock, SharedState, StatePage, StateQuery, Timer};
 use plugin::{Batch, CallError, Output, OutputBounds, Row, Transform};
 

@@ -6,8 +6,8 @@
 //!
 //! In a pipeline, the stages that read a user's topic withhold the time that they carry.
 
+use deployment::operation::TimeSource;
 use model::{Monotonic, Timestamp};
-use plugin::operation::TimeSource;
 
 use super::Task;
 use super::operator::{Core, Operator};

@@ -5,12 +5,12 @@
 
 use std::sync::{LazyLock, OnceLock};
 
+use deployment::operation::CalendarUnit;
 use jiff::civil::Date;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, ToSpan};
 use model::Timestamp;
 use plugin::Window;
-use plugin::operation::CalendarUnit;
 
 use super::WindowError;
 

@@ -1,6 +1,6 @@
 //! Parses a window case file.
 
-use plugin::operation::FieldError;
+use deployment::operation::FieldError;
 use serde_json::{Map, Value};
 
 /// An invalid case file.

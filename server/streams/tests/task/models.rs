@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use plugin::operation::JoinKind;
-use plugin::tally::RecordCounts;
+use deployment::operation::JoinKind;
+use deployment::tally::RecordCounts;
 use streams::definition::{Session, Sliding, StreamStream, StreamTable, Table};
 use streams::{Definition, Emit};
 

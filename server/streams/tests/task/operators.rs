@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use deployment::operation::JoinKind;
+use deployment::tally::RecordCounts;
 use model::{Monotonic, Offset, PartitionIndex, Timestamp};
 use plugin::builtin::JsonPairs;
-use plugin::operation::JoinKind;
 use plugin::state::{Clock, SharedState, Timer};
-use plugin::tally::RecordCounts;
 use plugin::{Batch, BatchBuilder, CallError, Output, OutputRow, Rejection, Transform, Trap, TrapKind};
 use proptest::prelude::*;
 use streams::definition::{Session, Sliding, StreamStream, StreamTable, Table};

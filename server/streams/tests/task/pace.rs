@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use deployment::tally::RecordCounts;
 use model::{Arrival, Offset, Timestamp};
 use plugin::Batch;
 use plugin::builtin::JsonPairs;
-use plugin::tally::RecordCounts;
 use proptest::prelude::*;
 use streams::trial::Trial;
 use streams::{DeadLetterSource, Definition, Plugin, TaskOptions};
@@ -222,7 +222,7 @@ fn in_a_load_of_old_events_a_row_from_a_fast_clock_does_not_wait_for_the_whole_t
 }
 
 /// 120 records that alternate between the sides. `time` gives the event time from the input and the arrival.
-fn joined(join: &str, step_ms: i64, time: impl Fn(u32, i64) -> i64, live: usize) -> plugin::tally::Tally {
+fn joined(join: &str, step_ms: i64, time: impl Fn(u32, i64) -> i64, live: usize) -> deployment::tally::Tally {
     let join = format!(r#"{{"join":{{"with":"t","kind":"left",{join}}}}}"#);
     let options = TaskOptions::of(&serde_json::from_str(&join).unwrap()).unwrap();
     let record = |number: i64| {

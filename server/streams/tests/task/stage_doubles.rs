@@ -1,16 +1,17 @@
 //! Small native steps and plugins, and the stages of pipelines that use them.
 
 use bytes::Bytes;
-use model::{PartitionIndex, Timestamp, TopicName};
-use plugin::builtin::JsonPairs;
-use plugin::deployment::decode_value;
-use plugin::stage::{
+use deployment::records::decode_value;
+use deployment::stage::{
     Action, CountChange, Fate, Order, Source, Stage, StageSteps, StateAction, StateStep, Step, Stepped, Steps, Writer,
 };
+use deployment::{Deployment, ProcessorName};
+use model::{PartitionIndex, Timestamp, TopicName};
+use plugin::builtin::JsonPairs;
 use plugin::state::{Clock, SharedState, Timer};
 use plugin::{
-    Accumulated, Batch, CallError, Deployment, Firing, Header, Output, OutputRow, Pane, ProcessorName, Rejection, Row,
-    Transform, Trap, TrapKind, WindowAggregator,
+    Accumulated, Batch, CallError, Firing, Header, Output, OutputRow, Pane, Rejection, Row, Transform, Trap, TrapKind,
+    WindowAggregator,
 };
 use streams::pipeline_trial::{TopicRecord, TrialSettings};
 use streams::{Limits, PipelineTrial, Plugin};

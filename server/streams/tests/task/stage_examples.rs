@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use deployment::records::Guarantee;
+use deployment::stage::{Laggard, Order};
 use model::{Offset, PartitionIndex};
-use plugin::deployment::Guarantee;
-use plugin::stage::{Laggard, Order};
 use streams::emit::WINDOW_START;
 use streams::{DeadLetterSource, Limits, PipelineTrial, Task};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use deployment::stage::Order;
 use model::PartitionIndex;
-use plugin::stage::Order;
 use proptest::prelude::*;
 use streams::pipeline_trial::TopicRecord;
 use streams::{Limits, PipelineTrial};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use deployment::operation::{EmitSpec, Operation, WindowSpec};
 use model::Offset;
-use plugin::operation::{EmitSpec, Operation, WindowSpec};
 use plugin::state::SharedState;
 use plugin::{
     Accumulated, Batch, CallError, Firing, Output, OutputRow, Pane, Rejection, Transform, Trap, WindowAggregator,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use anyhow::ensure;
+use deployment::operation::Operation;
 use plugin::ModuleLimits;
-use plugin::operation::Operation;
 use serde_json::{Map, Value};
 use streams::Definition;
 

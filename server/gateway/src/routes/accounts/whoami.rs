@@ -70,7 +70,7 @@ pub(crate) async fn whoami(
     let kind = asked.resource_type.as_deref().map(resource_type).transpose()?;
     let resource = match (kind.unwrap_or(CLUSTER), asked.name.as_deref()) {
         (CLUSTER, None) => Resource::Cluster,
-        (TOPIC, Some(plugin::deployment::PLUGINS_TOPIC)) => Resource::Modules,
+        (TOPIC, Some(deployment::records::PLUGINS_TOPIC)) => Resource::Modules,
         (TOPIC, Some(name)) => Resource::Topic(name),
         (TOPIC, None) => Resource::AnyTopic,
         (GROUP, Some(name)) => Resource::Group(name),

@@ -1,14 +1,14 @@
-//! Reads a store that has [typed keys](plugin::typed_keys) as the steps see it: by plain keys, and without the marks of a join.
+//! Reads a store that has [typed keys](deployment::typed_keys) as the steps see it: by plain keys, and without the marks of a join.
 //!
 //! The string `"42"` is stored with its quotes, away from the number `42`. A query for a key or a range therefore has two passes: one
 //! for the keys without quotes, and one for those with them. The first byte of its cursor is the pass.
 
 use bytes::Bytes;
+use deployment::ProcessorName;
+use deployment::operation::Kind;
+use deployment::typed_keys::{quoted, to_plain, unquoted, value_before_join};
 use model::PartitionIndex;
-use plugin::ProcessorName;
-use plugin::operation::Kind;
 use plugin::state::{KeyRange, QueryError, StatePage, StateQuery};
-use plugin::typed_keys::{quoted, to_plain, unquoted, value_before_join};
 
 use crate::gateway::Gateway;
 

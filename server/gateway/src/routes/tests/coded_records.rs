@@ -284,7 +284,7 @@ async fn a_serde_that_cannot_run_hides_nothing_and_writes_nothing() {
     let digest = crate::native_host::digest_of(SERDE.as_bytes());
     let value = format!(r#"{{"value_serde":"{digest}","config":{{"unwelcome":""}}}}"#);
     server
-        .write_as_node(plugin::deployment::DEPLOYMENTS_TOPIC, "topic/one".into(), value)
+        .write_as_node(deployment::records::DEPLOYMENTS_TOPIC, "topic/one".into(), value)
         .await;
     let (plugins, topic) = (server.runtime.plugins(), TopicName::new("one").unwrap());
     eventually(|| !plugins.topic_plugins(&topic).unwrap().config.is_empty()).await;

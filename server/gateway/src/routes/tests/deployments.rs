@@ -1,11 +1,11 @@
 //! Tests deploying modules, processors and topic plugins.
 
+use deployment::ProcessorName;
+use deployment::records::{DEPLOYMENTS_TOPIC, PIECE_BYTES_MAX, PLUGINS_TOPIC};
+use deployment::report::{ReportKey, TASKS_TOPIC, TaskAssignment, TaskReport};
+use deployment::running::{TaskPhase, TaskStatus};
 use model::{LeaderEpoch, Offset, Timestamp};
-use plugin::ProcessorName;
-use plugin::deployment::{DEPLOYMENTS_TOPIC, PIECE_BYTES_MAX, PLUGINS_TOPIC};
 use plugin::logs::Level;
-use plugin::report::{ReportKey, TASKS_TOPIC, TaskAssignment, TaskReport};
-use plugin::running::{TaskPhase, TaskStatus};
 
 use super::*;
 use crate::fake_node::admin::{Created, INTERNAL_REPLICATION};
@@ -82,7 +82,7 @@ fn task(partition: i32, phase: TaskPhase) -> TaskStatus {
         future_rows: 1,
         guest_calls: 5,
         traps: 4,
-        tally: plugin::tally::Tally::estimate(40, 3, 2, 1),
+        tally: deployment::tally::Tally::estimate(40, 3, 2, 1),
         ..TaskStatus::new(PartitionIndex::new(partition), BrokerId::new(NODE_ID), phase)
     }
 }

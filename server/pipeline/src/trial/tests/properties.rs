@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use deployment::{Deployment, ProcessorName};
 use model::{PartitionIndex, Timestamp};
-use plugin::{Deployment, ProcessorName};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::TestCaseResult;

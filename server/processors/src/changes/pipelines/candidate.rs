@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::CallContext;
+use deployment::pipeline::{PipelineName, StepOutline, StoredPipeline};
 use model::{Gather, TopicName};
 use pipeline::compile::{Compiled, compile};
 use pipeline::file::fields::{FieldUse, KeyUse};
 use pipeline::file::{FileError, Pipeline};
-use plugin::pipeline::{PipelineName, StepOutline, StoredPipeline};
 use plugin::{Digest, ModuleInfo};
 
 use super::PipelineText;

@@ -1,15 +1,15 @@
-//! Stores a request to close the windows of a pipeline, and waits for its results. The tasks do the work: see [`plugin::closing`].
+//! Stores a request to close the windows of a pipeline, and waits for its results. The tasks do the work: see [`deployment::closing`].
 //!
 //! A backlog can take any time, so a wait ends only when tasks stop making progress. No wait holds the turn for changes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use deployment::closing::{ClosingId, ClosingProgress, ClosingRequest, StageEnds};
+use deployment::pipeline::{DeployedPipeline, PipelineName, StoredPipeline};
+use deployment::running::{Deployed, TaskPhase, TaskStatus};
 use model::causes::describe;
 use model::{Offset, Timestamp};
-use plugin::closing::{ClosingId, ClosingProgress, ClosingRequest, StageEnds};
-use plugin::pipeline::{DeployedPipeline, PipelineName, StoredPipeline};
-use plugin::running::{Deployed, TaskPhase, TaskStatus};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 

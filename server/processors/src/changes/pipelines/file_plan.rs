@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use client::CallContext;
 use client::admin::{ConfigChange, ConfigResource, NewTopic};
+use deployment::operation::Kind;
+use deployment::pipeline::PipelineName;
+use deployment::running::Deployed;
+use deployment::write_rules::WriteRules;
 use model::TopicName;
 use pipeline::file::{File, FileError, TopicSpec};
-use plugin::operation::Kind;
-use plugin::pipeline::PipelineName;
-use plugin::running::Deployed;
-use plugin::validator::WriteRules;
 use plugin::{Digest, ModuleInfo};
 use security::{Operation, Resource};
 

@@ -1,9 +1,9 @@
 //! Decides whether a pipeline applies the serdes and partitioners of its topics. Only one that an earlier release stored does not.
 
-use plugin::pipeline::DeployedPipeline;
-use plugin::running::Deployed;
-use plugin::stage::Stage;
-use plugin::{Deployment, typed_keys};
+use deployment::pipeline::DeployedPipeline;
+use deployment::running::Deployed;
+use deployment::stage::Stage;
+use deployment::{Deployment, typed_keys};
 
 use super::candidate::Candidate;
 use super::plan::Planner;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use client::admin::{ConfigResource, CreatedTopic, NewTopic};
+use deployment::Deployment;
+use deployment::pipeline::{DeployedPipeline, PipelineName};
+use deployment::stage::Source;
 use model::{Gather, TopicId, TopicName};
-use plugin::Deployment;
-use plugin::pipeline::{DeployedPipeline, PipelineName};
-use plugin::stage::Source;
 
 use super::candidate::Candidate;
 use super::file_plan::TopicChange;

@@ -6,9 +6,9 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use deployment::ProcessorName;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 use model::PartitionIndex;
-use plugin::ProcessorName;
 use streams::StoreError;
 
 use super::{META, failed};

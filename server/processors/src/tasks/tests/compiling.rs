@@ -2,10 +2,10 @@
 
 use std::pin::pin;
 
+use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use deployment::running::TaskPhase;
 use futures_util::FutureExt;
 use plugin::Digest;
-use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
-use plugin::running::TaskPhase;
 
 use super::node::{COMPILER, LATE_COMPILER, TestNode};
 use super::{await_status, deploy, deployment, row, run};

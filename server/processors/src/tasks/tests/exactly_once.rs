@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::conditional::Append;
 use client::{CallContext, Isolation, ProduceRecord, ProducerOptions, TransactionalProducer};
+use deployment::records::{Guarantee, decode_value};
+use deployment::running::{TaskPhase, TaskStatus};
+use deployment::{Deployment, ProcessorName};
 use model::{Offset, Timestamp};
-use plugin::deployment::{Guarantee, decode_value};
-use plugin::running::{TaskPhase, TaskStatus};
 use plugin::state::StateQuery;
-use plugin::{Deployment, ProcessorName};
 
 use super::fencing::commit_as;
 use super::node::{TestNode, partition_of, topic_name};
@@ -198,7 +198,7 @@ fn a_query_commits_what_it_shows() {
     run(async {
         let folder = tempfile::tempdir().unwrap();
         let (node, mut count) = start(folder.path()).await;
-        count.operation.emit = Some(plugin::operation::EmitSpec::Final);
+        count.operation.emit = Some(deployment::operation::EmitSpec::Final);
         count.state.commit_interval_ms = 3_600_000;
         deploy(&node, "p", &count).await;
         await_status(&node, "p", |task| task.phase == TaskPhase::Running).await;

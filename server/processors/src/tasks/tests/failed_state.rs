@@ -1,8 +1,8 @@
 //! Queries of the state of a task that has failed.
 
-use plugin::ProcessorName;
-use plugin::deployment::StateSettings;
-use plugin::running::{TaskPhase, TaskStatus};
+use deployment::ProcessorName;
+use deployment::records::StateSettings;
+use deployment::running::{TaskPhase, TaskStatus};
 use plugin::state::StateQuery;
 
 use super::node::TestNode;

@@ -2,8 +2,8 @@
 
 use client::CallContext;
 use client::conditional::{Append, ConditionalBatch};
+use deployment::running::TaskPhase;
 use model::{Offset, Timestamp};
-use plugin::running::TaskPhase;
 use streams::changelog::{PaneState, Progress};
 use streams::{ChangelogRecord, Commit, TaskEpoch};
 

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{CallContext, Isolation, Start};
+use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use deployment::running::{TaskPhase, TaskStatus};
 use model::Offset;
 use pipeline::compile::compile;
 use pipeline::file::Pipeline;
-use plugin::deployment::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
-use plugin::running::{TaskPhase, TaskStatus};
 
 use super::node::{TestNode, partition_of};
 use super::{await_status, deploy, run};

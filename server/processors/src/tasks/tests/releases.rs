@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use client::CallContext;
-use plugin::{Deployment, ProcessorName, TopicPlugins};
+use deployment::{Deployment, ProcessorName, TopicPlugins};
 
 use super::node::{TestNode, topic_name};
 use super::{await_status, deploy, deployment, run};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use plugin::deployment::{DEPLOYMENTS_TOPIC, ProcessorName};
-use plugin::running::TaskPhase;
+use deployment::records::{DEPLOYMENTS_TOPIC, ProcessorName};
+use deployment::running::TaskPhase;
 
 use super::node::{LINGERING, LINGERING_BEGUN, TestNode};
 use super::{await_status, deploy, deployment, row, run};

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{CallContext, ProduceRecord, Producer, ProducerOptions};
+use deployment::Deployment;
+use deployment::operation::{EmitSpec, Operation, RekeySpec};
+use deployment::running::TaskStatus;
 use model::Timestamp;
-use plugin::operation::{EmitSpec, Operation, RekeySpec};
-use plugin::running::TaskStatus;
-use plugin::{Deployment, Digest};
+use plugin::Digest;
 
 use super::node::{TestNode, topic_name};
 use super::pipelines::deploy_pipeline;

@@ -1,10 +1,10 @@
-//! One task's part in closing the windows of its pipeline. [`plugin::closing`] has the order of the tasks.
+//! One task's part in closing the windows of its pipeline. [`deployment::closing`] has the order of the tasks.
 //!
 //! Each phase is committed at once, and after the results that it stands for.
 
+use deployment::closing::{Clearance, ClosingId, ClosingPhase, ClosingProgress};
+use deployment::records::CLOCK_SKEW_MS;
 use model::{Offset, Timestamp};
-use plugin::closing::{Clearance, ClosingId, ClosingPhase, ClosingProgress};
-use plugin::deployment::CLOCK_SKEW_MS;
 
 use super::running::{advance_time, note_time};
 use crate::task::Task;

@@ -1,8 +1,8 @@
 //! The counts of a stage's steps. A step without state receives what the one before has passed, so only the exceptions are kept.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use deployment::stage::{Action, CountChange, Fate, Stage, Step, StepCounts};
 use model::checksum::crc32c;
-use plugin::stage::{Action, CountChange, Fate, Stage, Step, StepCounts};
 
 /// The first number of the stored counts. Those in another format are not restored.
 const FORMAT: u32 = 1;
@@ -232,7 +232,7 @@ mod tests {
     fn a_refused_result_counts_as_rejected_in_a_progress_record_that_is_already_encoded() {
         let stage = Stage {
             pipeline: "p".into(),
-            source: plugin::stage::Source::Topic { time: None },
+            source: deployment::stage::Source::Topic { time: None },
             before: vec![Step {
                 index: 0,
                 action: Action::Filter(String::new()),

@@ -4,9 +4,9 @@
 //! out with a commit, and only if it says something new.
 
 use bytes::BytesMut;
+use deployment::operation::CalendarUnit;
 use model::{Monotonic, PartitionIndex, Timestamp};
 use plugin::Header;
-use plugin::operation::CalendarUnit;
 
 use super::envelope::{Claim, Content, Envelope, RECORD_BYTES, SourceId};
 use crate::definition::Definition;

@@ -4,8 +4,8 @@
 
 use std::ops::Range;
 
+use deployment::stage::CountChange;
 use model::{Offset, Timestamp};
-use plugin::stage::CountChange;
 use plugin::{Batch, BatchBuilder, CallError, TrapKind};
 
 use super::Staging;

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use deployment::stage::StageProgress;
 use model::{Offset, Timestamp, TopicName};
 use plugin::Batch;
-use plugin::stage::StageProgress;
 
 use super::released::Releasing;
 use super::sequencer::{Phase, Sequencer};

@@ -21,9 +21,9 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::ops::Range;
 
 use bytes::{Buf, BufMut, BytesMut};
+use deployment::stage::{Laggard, Order, Writer};
 use model::{Gather, Offset, Timestamp, TopicName};
 use plugin::Batch;
-use plugin::stage::{Laggard, Order, Writer};
 
 use super::TopicEnds;
 use super::envelope::{Claim, Content, Envelope, SourceId, put_claim, put_time, read_claim, read_offset, read_time};

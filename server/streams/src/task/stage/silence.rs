@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
+use deployment::operation::JoinKind;
+use deployment::stage::StateAction;
 use model::{Monotonic, Timestamp, TopicName};
 use plugin::Batch;
-use plugin::operation::JoinKind;
-use plugin::stage::StateAction;
 
 use super::envelope::Claim;
 use super::{Front, TopicEnds};

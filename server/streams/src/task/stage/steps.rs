@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use deployment::stage::{Action, CountChange, Fate, INPUT_BLAME, Step, Steps};
 use model::Timestamp;
-use plugin::stage::{Action, CountChange, Fate, INPUT_BLAME, Step, Steps};
 use plugin::{Batch, CallError, Output, OutputRow, Row, Trap, TrapKind};
 
 use crate::task::outcome::{headers, reasons};
@@ -21,7 +21,7 @@ pub(super) struct StepList {
 pub(super) struct Reply {
     /// Each has an origin, and they are in ascending order.
     pub rows: Vec<OutputRow>,
-    /// See [`plugin::stage::Stepped::times`].
+    /// See [`deployment::stage::Stepped::times`].
     pub times: Vec<Option<Timestamp>>,
     pub rejected: BTreeMap<usize, String>,
     pub changes: Vec<CountChange>,

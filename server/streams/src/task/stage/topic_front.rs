@@ -12,8 +12,8 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, BytesMut};
+use deployment::stage::{CountChange, Fate, TIME_BLAME};
 use model::{Arrivals, Offset, Timestamp};
-use plugin::stage::{CountChange, Fate, TIME_BLAME};
 use plugin::{Batch, OutputRow, Row};
 
 use super::Front;

@@ -7,8 +7,8 @@
 //! Right   ──►   the name of the field, after the first row with a key; marked once the field has differed from that key
 //! ```
 
+use deployment::dead_letter::REKEY_ARRIVAL;
 use plugin::Header;
-use plugin::dead_letter::REKEY_ARRIVAL;
 use plugin::json_field::JsonFields;
 
 use super::call::Call;

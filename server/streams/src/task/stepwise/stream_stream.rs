@@ -12,8 +12,8 @@
 //! ```
 
 use bytes::Bytes;
+use deployment::operation::JoinKind;
 use model::Offset;
-use plugin::operation::JoinKind;
 use plugin::state::Clock;
 
 use super::call::Call;

@@ -10,9 +10,9 @@
 //! ```
 
 use bytes::{Buf, BufMut, Bytes};
+use deployment::operation::JoinKind;
 use model::{Offset, Timestamp};
 use plugin::Header;
-use plugin::operation::JoinKind;
 
 use super::call::Call;
 use super::results::{Match, Side};

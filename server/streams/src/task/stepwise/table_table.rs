@@ -6,8 +6,8 @@
 //! ```
 
 use bytes::Bytes;
-use plugin::operation::JoinKind;
-use plugin::typed_keys::key_before_join;
+use deployment::operation::JoinKind;
+use deployment::typed_keys::key_before_join;
 
 use super::call::Call;
 use super::results::{Match, Side};

@@ -7,7 +7,7 @@
 //! Right | key | time   ──►   the value from that time on, or null
 //! ```
 
-use plugin::operation::TimeSource;
+use deployment::operation::TimeSource;
 
 use super::Event;
 use super::call::Call;

@@ -16,12 +16,12 @@ use bytes::Bytes;
 use model::{Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
-use crate::batch::Batch;
-use crate::deployment::ProcessorName;
-use crate::error::{CallError, Rejection};
-use crate::host::{Digest, ModuleLimits};
-use crate::output::Output;
+use crate::records::ProcessorName;
 use crate::string_encoded::text;
+use plugin::batch::Batch;
+use plugin::error::{CallError, Rejection};
+use plugin::host::{Digest, ModuleLimits};
+use plugin::output::Output;
 
 /// The store of a `dedupe` step.
 pub const DEDUPE_STORE: &str = "kept";

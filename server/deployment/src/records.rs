@@ -27,15 +27,15 @@ use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
-use crate::descriptor::Descriptor;
 use crate::faults::Allowance;
 use crate::given_time;
-use crate::host::{Digest, ModuleLimits};
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
-use crate::schemas::{InputFormat, OutputSchema};
 use crate::stage::{DEDUPE_STORE, Stage, StateAction};
 use crate::string_encoded::{optional_text, text, texts};
+use plugin::descriptor::Descriptor;
+use plugin::host::{Digest, ModuleLimits};
+use plugin::schemas::{InputFormat, OutputSchema};
 
 /// The topic of modules.
 pub const PLUGINS_TOPIC: &str = "__millstream_plugins";

@@ -11,9 +11,9 @@ use bytes::Bytes;
 use model::TopicName;
 use serde_json::Value;
 
-use crate::deployment::Deployment;
-use crate::serde::as_json;
+use crate::records::Deployment;
 use crate::stage::{Action, Stage};
+use plugin::serde::as_json;
 
 /// Both are white space, so a marked value is still JSON.
 const STRING_MARK: u8 = b' ';
@@ -91,7 +91,7 @@ pub fn value_before_join(marked: Bytes) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serde::json_of_key;
+    use plugin::serde::json_of_key;
 
     #[test]
     fn any_text_stays_that_string() {

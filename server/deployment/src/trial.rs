@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use model::{Offset, Timestamp};
 
-use crate::logs::LogEntry;
-use crate::state::StatePage;
-use crate::window_aggregator::Window;
+use plugin::logs::LogEntry;
+use plugin::state::StatePage;
+use plugin::window_aggregator::Window;
 
 #[derive(Clone, Debug, Default)]
 pub struct TrialReport {

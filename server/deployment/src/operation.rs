@@ -8,11 +8,11 @@ use std::ops::RangeInclusive;
 use model::TopicName;
 use serde::{Deserialize, Serialize};
 
-use crate::descriptor::Descriptor;
-use crate::host::World;
-use crate::json_field::split_unit;
-use crate::state::{LEFT_STORE, RIGHT_STORE, TABLE_STORE, WINDOWS_STORE};
 use crate::string_encoded::text;
+use plugin::descriptor::Descriptor;
+use plugin::host::World;
+use plugin::json_field::split_unit;
+use plugin::state::{LEFT_STORE, RIGHT_STORE, TABLE_STORE, WINDOWS_STORE};
 
 /// The valid values of [`Operation::emit_interval_ms`] and [`Operation::idle_after_ms`].
 pub const INTERVAL_MS: RangeInclusive<u64> = 1..=86_400_000;
@@ -314,6 +314,17 @@ impl Operation {
 }
 
 impl Kind {
+    /// The kind of processor that runs such a module. `None` for topic plugins.
+    #[must_use]
+    pub const fn of_world(world: World) -> Option<Kind> {
+        match world {
+            World::Partitioner | World::Serde | World::Validator => None,
+            World::WindowAggregator | World::KeyedAggregator | World::MigratingAggregator => Some(Kind::Aggregate),
+            World::Transform | World::Processor => Some(Kind::Transform),
+            World::Joiner | World::KeyedJoiner => Some(Kind::Join),
+        }
+    }
+
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -334,7 +345,7 @@ impl Kind {
             let is_optional = !matches!(self, Kind::Transform | Kind::Aggregate);
             return require(is_optional, "module", "required unless join, table or rekey is set");
         };
-        let expected = match (self, world.kind()) {
+        let expected = match (self, Kind::of_world(world)) {
             (kind, Some(fitting)) if kind == fitting => return Ok(()),
             (Kind::Transform, Some(Kind::Aggregate)) => {
                 return Err(FieldError::new(

@@ -12,8 +12,8 @@ use std::ops::Range;
 use model::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::{Deployment, From};
 use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Operation, TimeSource, WindowSpec};
+use crate::records::{Deployment, From};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use crate::stage::Stage;
 use crate::tally::{DAY_MS, MODULE, RecordCounts, SETTINGS};

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::calendar::{parse_millis, unix_millis};
 use crate::tally::DAY_MS;
+use plugin::calendar::{parse_millis, unix_millis};
 
 const VALUE_BYTES_MAX: usize = 256 << 10;
 const PATH_BYTES_MAX: usize = 100;

@@ -2,7 +2,7 @@
 
 use model::rfc3339;
 
-use crate::calendar::{parse_millis, unix_millis};
+use plugin::calendar::{parse_millis, unix_millis};
 
 /// Returns milliseconds since 1970. Ten digits are seconds, 16 are microseconds and 19 are nanoseconds.
 #[must_use]
@@ -27,7 +27,7 @@ pub fn unambiguous(millis: i64) -> String {
 mod tests {
     use model::Timestamp;
 
-    use crate::deployment::From;
+    use crate::records::From;
     use crate::string_encoded::StringEncoded;
 
     #[test]

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use model::{Offset, PartitionIndex, Timestamp, TopicName};
 
 use crate::closing::ClosingProgress;
-use crate::deployment::ProcessorName;
 use crate::faults::{Fault, Impact};
 use crate::pipeline::{Intent, PipelineName, StepOutline, StoredPipeline};
+use crate::records::ProcessorName;
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use crate::stage::{INPUT_BLAME, Source, Stage, StateAction, StepCounts, TIME_BLAME, blamed_step};
 

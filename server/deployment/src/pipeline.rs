@@ -9,7 +9,7 @@ use model::TopicName;
 use serde::{Deserialize, Serialize};
 
 use crate::closing::ClosingRequest;
-use crate::deployment::{Guarantee, ProcessorName};
+use crate::records::{Guarantee, ProcessorName};
 use crate::running::Deployed;
 use crate::stage::{Action, Source, Stage, Step};
 use crate::string_encoded::{text, texts};

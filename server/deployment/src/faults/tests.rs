@@ -3,11 +3,11 @@
 use model::{BrokerId, PartitionIndex};
 
 use super::*;
-use crate::builtin::partition_for_key;
-use crate::deployment::{ProcessorName, decode_value};
+use crate::records::{ProcessorName, decode_value};
 use crate::running::{Deployed, TaskStatus};
 use crate::stage::{Laggard, StageProgress};
 use crate::tally::TaskPartition;
+use plugin::builtin::partition_for_key;
 
 fn join(partitions: i32, allow: &str) -> ProcessorStatus {
     let join = r#""join":{"type":"stream-table","kind":"left","with":"customers","grace_ms":0}"#;

@@ -3,7 +3,7 @@
 use model::PartitionIndex;
 use model::checksum::crc32;
 
-use crate::builtin::murmur2;
+use plugin::builtin::murmur2;
 
 const SAMPLED_KEYS_MAX: usize = 8;
 

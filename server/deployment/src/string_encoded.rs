@@ -3,9 +3,9 @@
 use model::{TopicId, TopicName};
 use serde::{Deserialize, Deserializer, Serializer};
 
-use crate::deployment::{From, FromError, ProcessorName};
-use crate::host::Digest;
 use crate::operation::{TimeSource, TimeSourceError};
+use crate::records::{From, FromError, ProcessorName};
+use plugin::host::Digest;
 
 /// A value that is serialized as a string.
 pub(crate) trait StringEncoded: Sized {
@@ -20,7 +20,7 @@ impl StringEncoded for Digest {
 
     fn read(text: &str) -> Result<Self, String> {
         text.parse()
-            .map_err(|error: crate::host::DigestError| error.to_string())
+            .map_err(|error: plugin::host::DigestError| error.to_string())
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::Timestamp;
 
 use super::*;
-use crate::deployment::{decode_value, encode_value};
+use crate::records::{decode_value, encode_value};
 
 #[derive(Default)]
 struct Cluster {

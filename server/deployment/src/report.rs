@@ -9,7 +9,7 @@ use bytes::Bytes;
 use model::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::{ProcessorName, decode_value, encode_value};
+use crate::records::{ProcessorName, decode_value, encode_value};
 use crate::running::{TaskPhase, TaskStatus};
 use crate::stage::StageProgress;
 use crate::tally::Tally;

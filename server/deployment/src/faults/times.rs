@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use super::{Fault, incomplete, rounded_up};
-use crate::json_field::split_unit;
 use crate::operation::{JoinSpec, TimeSource, WindowSpec};
 use crate::running::ProcessorStatus;
 use crate::tally::DAY_MS;
+use plugin::json_field::split_unit;
 
 /// Seconds that are read as milliseconds are below this.
 const FIRST_YEAR_MS: i64 = 365 * DAY_MS;

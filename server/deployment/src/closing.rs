@@ -16,7 +16,7 @@
 use model::{Offset, PartitionIndex, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::{Deployment, ProcessorName};
+use crate::records::{Deployment, ProcessorName};
 use crate::running::TaskStatus;
 use crate::string_encoded::text;
 
@@ -182,7 +182,7 @@ fn have_reached(stages: &[Vec<Option<ClosingProgress>>], phase: ClosingPhase) ->
 mod tests {
     use super::ClosingPhase::{Closed, Reading, Ready, Resumed};
     use super::*;
-    use crate::deployment::decode_value;
+    use crate::records::decode_value;
     use crate::tally::Tally;
 
     fn request() -> ClosingRequest {

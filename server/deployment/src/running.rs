@@ -6,12 +6,12 @@ use std::sync::Arc;
 use model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::{Deployment, ProcessorName};
-use crate::host::{Digest, ModuleError};
 use crate::operation::FieldError;
+use crate::records::{Deployment, ProcessorName};
 use crate::repeats::OutputHistory;
 use crate::stage::StageProgress;
 use crate::tally::Tally;
+use plugin::host::{Digest, ModuleError};
 
 /// A named deployment and the time of its record.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::pin::Pin;
 
 use model::{BrokerId, LeaderEpoch, PartitionIndex, TopicId, TopicName};
 
-use crate::deployment::ProcessorName;
+use crate::records::ProcessorName;
 
 /// Resolves at the first change after its creation. To miss no change, create it before you read the state.
 pub type NextChange = Pin<Box<dyn Future<Output = ()> + Send>>;

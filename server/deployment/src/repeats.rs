@@ -13,8 +13,8 @@ use model::checksum::crc32c;
 use model::{TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::{Deployment, From, ProcessorName, encode_value};
 use crate::operation::{JoinSpec, Kind, WindowSpec};
+use crate::records::{Deployment, From, ProcessorName, encode_value};
 use crate::running::Deployed;
 use crate::string_encoded::{optional_text, text, texts};
 

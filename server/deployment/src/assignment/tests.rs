@@ -4,7 +4,7 @@ use proptest::collection::{btree_map, btree_set, vec};
 use proptest::proptest;
 
 use super::*;
-use crate::deployment::{decode_value, encode_value};
+use crate::records::{decode_value, encode_value};
 
 fn worker(id: i32) -> WorkerIdentity {
     WorkerIdentity {

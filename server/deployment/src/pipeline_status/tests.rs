@@ -3,9 +3,9 @@
 use model::{BrokerId, PartitionIndex};
 
 use super::*;
-use crate::deployment::{Deployment, Guarantee, decode_value, encode_value};
 use crate::operation::WindowSpec;
 use crate::pipeline::DeployedPipeline;
+use crate::records::{Deployment, Guarantee, decode_value, encode_value};
 use crate::running::{Deployed, TaskPhase};
 use crate::stage::{Action, Laggard, Order, StageProgress, StateAction, StateStep, Step, Template, Writer};
 use crate::tally::Tally;

@@ -1,0 +1,31 @@
+//! What a cluster stores and reports about its processors and pipelines, and the rules that judge it.
+//!
+//! - What is deployed: [`records`], [`operation`], [`pipeline`] and [`stage`]. These are stored, so a change needs a migration.
+//! - Where it runs: [`placement`] and [`assignment`].
+//! - How it is doing: [`running`], [`tally`] and [`report`], from which [`faults`] and [`pipeline_status`] are derived.
+//!
+//! The crate runs nothing. `streams` and `processors` do that.
+
+pub mod assignment;
+pub mod closing;
+pub mod dead_letter;
+pub mod faults;
+pub mod given_time;
+pub mod operation;
+pub mod pipeline;
+pub mod pipeline_status;
+pub mod placement;
+pub mod records;
+pub mod repeats;
+pub mod report;
+pub mod running;
+pub mod stage;
+mod string_encoded;
+pub mod tally;
+pub mod time_fields;
+pub mod trial;
+pub mod typed_keys;
+pub mod write_rules;
+
+pub use operation::Operation;
+pub use records::{Deployment, ProcessorName, TopicPlugins};
