@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::admin::{ClusterFault, FaultKind};
 use config::{REMOTE_STORAGE_KEY, TopicSettings};
 use deployment::report::TASKS_TOPIC;
 use metadata::image::ConfigResource;
+use model::{Fault, FaultCode};
 use storage::disk::is_full;
 use tokio::time::sleep;
 use tracing::error;
@@ -32,14 +32,17 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>) {
         let _ = tokio::task::spawn_blocking(move || {
             let faults = broker.faults();
             remove_truncated_reports(&broker);
-            faults.set(FaultKind::CorruptRecords, Vec::from_iter(corrupt_records(&broker)));
-            faults.set(FaultKind::TruncatedRecords, Vec::from_iter(truncated_records(&broker)));
+            faults.set(FaultCode::CorruptRecords, Vec::from_iter(corrupt_records(&broker)));
+            faults.set(FaultCode::TruncatedRecords, Vec::from_iter(truncated_records(&broker)));
             if check == 0 {
                 check_replicas(&broker);
                 check_strays(&broker);
-                faults.set(FaultKind::Uncleanable, Vec::from_iter(uncleanable_logs(&broker)));
                 faults.set(
-                    FaultKind::IgnoredRemoteStorage,
+                    FaultCode::UncleanablePartitions,
+                    Vec::from_iter(uncleanable_logs(&broker)),
+                );
+                faults.set(
+                    FaultCode::IgnoredRemoteStorage,
                     Vec::from_iter(ignored_remote_storage(&broker)),
                 );
             }
@@ -49,7 +52,7 @@ pub(crate) async fn keep_watch(broker: Arc<Broker>) {
     }
 }
 
-fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
+fn corrupt_records(broker: &Broker) -> Option<Fault> {
     let corrupt = broker.partitions().matching(|partition| !partition.damage().is_empty());
     let (id, mut ranges, mut count) = (broker.id(), Vec::new(), 0);
     for partition in &corrupt {
@@ -65,19 +68,20 @@ fn corrupt_records(broker: &Broker) -> Option<ClusterFault> {
         }));
         count += damage.len();
     }
-    (!ranges.is_empty()).then(|| ClusterFault {
-        kind: FaultKind::CorruptRecords,
-        detail: format!(
+    (!ranges.is_empty()).then(|| {
+        let detail = format!(
             "Broker {id} has corrupt or missing records in {}. Reads of them fail.",
             first_few(ranges, count)
-        ),
-        remedy: format!(
+        );
+        let remedy = format!(
             "The broker copies them from another replica if it can, and logs why if it cannot. If another replica is intact, \
              stop broker {id}, move the partition's directory away and start it. Otherwise restore the segment from a backup, \
              or delete the log up to there with `millstream topic trim`. Until then, a consumer that seeks by time can skip them."
-        ),
-        nodes: vec![id],
-        partitions: corrupt.iter().map(|partition| partition.topic_partition()).collect(),
+        );
+
+        Fault::of_cluster(FaultCode::CorruptRecords, detail, remedy)
+            .caused_by(&[id])
+            .affecting(corrupt.iter().map(|partition| partition.topic_partition()).collect())
     })
 }
 
@@ -92,7 +96,7 @@ fn remove_truncated_reports(broker: &Broker) {
     }
 }
 
-fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
+fn truncated_records(broker: &Broker) -> Option<Fault> {
     let (mut partitions, mut files) = (Vec::new(), Vec::new());
     for partition in broker.partitions().matching(|it| it.reader().may_have_saved_tails()) {
         // A directory that cannot be listed is a fault of its own.
@@ -101,24 +105,24 @@ fn truncated_records(broker: &Broker) -> Option<ClusterFault> {
         files.extend(saved);
     }
     files.sort();
-    (!files.is_empty()).then(|| ClusterFault {
-        kind: FaultKind::TruncatedRecords,
-        detail: format!(
+    (!files.is_empty()).then(|| {
+        let detail = format!(
             "Broker {} discarded records that may have been acknowledged, after an unclean election, a crash of all replicas or corruption. \
              The leader lacks them, or has compacted its log too far to tell. A copy is in {}.",
             broker.id(),
             first_few(files.iter().map(|path| shown(path)), files.len())
-        ),
-        remedy: "Read the records with `millstream log dump --print-records FILE`, and produce those that you need \
-                 again. Skip internal topics and copies that another broker has saved too. In a compacted topic, skip \
-                 the keys that have been written or deleted since: their tombstones may be gone. Then delete the files."
-            .to_owned(),
-        nodes: vec![broker.id()],
-        partitions,
+        );
+        let remedy = "Read the records with `millstream log dump --print-records FILE`, and produce those that you need \
+                      again. Skip internal topics and copies that another broker has saved too. In a compacted topic, skip \
+                      the keys that have been written or deleted since: their tombstones may be gone. Then delete the files.";
+
+        Fault::of_cluster(FaultCode::TruncatedRecords, detail, remedy)
+            .caused_by(&[broker.id()])
+            .affecting(partitions)
     })
 }
 
-fn uncleanable_logs(broker: &Broker) -> Option<ClusterFault> {
+fn uncleanable_logs(broker: &Broker) -> Option<Fault> {
     let all = broker.partitions().all().into_iter();
     let failed =
         Vec::from_iter(all.filter_map(|it| Some((it.topic_partition(), it.cleaning_state().uncleanable.clone()?))));
@@ -128,22 +132,28 @@ fn uncleanable_logs(broker: &Broker) -> Option<ClusterFault> {
             .iter()
             .map(|(topic_partition, cause)| format!("{topic_partition} ({cause})")),
     );
-    (!failed.is_empty()).then(|| ClusterFault {
-        kind: FaultKind::Uncleanable,
-        detail: format!(
+    (!failed.is_empty()).then(|| {
+        let detail = format!(
             "Broker {id} has stopped compacting {}. These logs keep growing.",
             first_few(causes, failed.len())
-        ),
-        remedy: format!(
+        );
+        let remedy = format!(
             "Remove the cause and restart broker {id}. If a batch cannot be read, `millstream log verify` finds it, and \
              `millstream topic trim` deletes the log up to there."
-        ),
-        nodes: vec![id],
-        partitions: failed.iter().map(|(topic_partition, _)| topic_partition.clone()).collect(),
+        );
+
+        Fault::of_cluster(FaultCode::UncleanablePartitions, detail, remedy)
+            .caused_by(&[id])
+            .affecting(
+                failed
+                    .iter()
+                    .map(|(topic_partition, _)| topic_partition.clone())
+                    .collect(),
+            )
     })
 }
 
-fn ignored_remote_storage(broker: &Broker) -> Option<ClusterFault> {
+fn ignored_remote_storage(broker: &Broker) -> Option<Fault> {
     let image = broker.view().image;
     let wanting = broker.partitions().matching(|partition| {
         let topic = ConfigResource::topic(partition.topic().as_str());
@@ -151,20 +161,21 @@ fn ignored_remote_storage(broker: &Broker) -> Option<ClusterFault> {
     });
     let topics = BTreeSet::from_iter(wanting.iter().map(|partition| partition.topic().to_string()));
 
-    (!topics.is_empty()).then(|| ClusterFault {
-        kind: FaultKind::IgnoredRemoteStorage,
-        detail: format!(
+    (!topics.is_empty()).then(|| {
+        let detail = format!(
             "{REMOTE_STORAGE_KEY} is set on {}, but broker {} has no remote storage. It keeps all records on its disk until \
              retention.ms or retention.bytes, and cannot read segments that a Kafka broker has moved away.",
             first_few(topics.iter().cloned(), topics.len()),
             broker.id()
-        ),
-        remedy: format!(
+        );
+        let remedy = format!(
             "Choose a retention that fits the disk, and set {REMOTE_STORAGE_KEY}=false. If Kafka has segments in remote storage, keep \
              the topic on Kafka brokers instead."
-        ),
-        nodes: vec![broker.id()],
-        partitions: wanting.iter().map(|partition| partition.topic_partition()).collect(),
+        );
+
+        Fault::of_cluster(FaultCode::IgnoredRemoteStorage, detail, remedy)
+            .caused_by(&[broker.id()])
+            .affecting(wanting.iter().map(|partition| partition.topic_partition()).collect())
     })
 }
 
@@ -177,20 +188,18 @@ fn first_few(names: impl IntoIterator<Item = String>, count: usize) -> String {
 }
 
 /// Writes the in-sync epochs again where that has failed. A full disk is a fault of its own.
-fn unwritten_checkpoints(broker: &Broker) -> impl Iterator<Item = ClusterFault> {
+fn unwritten_checkpoints(broker: &Broker) -> impl Iterator<Item = Fault> {
     let (id, failures) = (broker.id(), broker.directories().write_in_sync_epochs(&[]));
     let failures = failures.into_iter().filter(|(_, error)| !is_full(error));
-    failures.map(move |(directory, error)| ClusterFault {
-        kind: FaultKind::OfflineDirectory,
-        detail: format!(
+    failures.map(move |(directory, error)| {
+        let detail = format!(
             "Broker {id} cannot write in-sync-epoch-checkpoint in {}: {error}. After a crash of all nodes, an election \
              could prefer an older log.",
             shown(&directory)
-        ),
-        remedy: "Check the directory's permissions and the broker's limit of open files. The broker keeps trying."
-            .to_owned(),
-        nodes: vec![id],
-        partitions: Vec::new(),
+        );
+        let remedy = "Check the directory's permissions and the broker's limit of open files. The broker keeps trying.";
+
+        Fault::of_cluster(FaultCode::OfflineDirectory, detail, remedy).caused_by(&[id])
     })
 }
 
@@ -203,34 +212,36 @@ fn check_replicas(broker: &Broker) {
         partitions.extend(partition.is_unlinked().then(|| partition.topic_partition()));
     }
     let id = broker.id();
-    let fault = (!partitions.is_empty()).then(|| ClusterFault {
-        kind: FaultKind::OfflineDirectory,
-        detail: format!(
-            "Files of partitions were deleted while broker {id} had them open. These replicas take no writes."
-        ),
-        remedy: format!(
+    let fault = (!partitions.is_empty()).then(|| {
+        let detail =
+            format!("Files of partitions were deleted while broker {id} had them open. These replicas take no writes.");
+        let remedy = format!(
             "A replica is refilled once the others can do without it. If it is the only one, copy its records with a \
              consumer before you restart broker {id}."
-        ),
-        nodes: vec![id],
-        partitions,
+        );
+
+        Fault::of_cluster(FaultCode::OfflineDirectory, detail, remedy)
+            .caused_by(&[id])
+            .affecting(partitions)
     });
     let faults = fault.into_iter().chain(unwritten_checkpoints(broker));
-    broker.faults().set(FaultKind::OfflineDirectory, faults.collect());
+    broker.faults().set(FaultCode::OfflineDirectory, faults.collect());
 }
 
 fn check_strays(broker: &Broker) {
     let (id, now) = (broker.id(), broker.clock().monotonic());
     let partitions = broker.directories().sweep_strays(&broker.view().image, now);
-    let fault = (!partitions.is_empty()).then(|| ClusterFault {
-        kind: FaultKind::StrayPartitions,
-        detail: format!("Broker {id} keeps logs that the metadata does not assign to it, in directories that end in -stray."),
-        remedy: "If these topics were deleted or are complete on other brokers, delete the directories. No restart is needed."
-            .to_owned(),
-        nodes: vec![id],
-        partitions,
+    let fault = (!partitions.is_empty()).then(|| {
+        let detail = format!(
+            "Broker {id} keeps logs that the metadata does not assign to it, in directories that end in -stray."
+        );
+        let remedy = "If these topics were deleted or are complete on other brokers, delete the directories. No restart is needed.";
+
+        Fault::of_cluster(FaultCode::StrayPartitions, detail, remedy)
+            .caused_by(&[id])
+            .affecting(partitions)
     });
-    broker.faults().set(FaultKind::StrayPartitions, Vec::from_iter(fault));
+    broker.faults().set(FaultCode::StrayPartitions, Vec::from_iter(fault));
 }
 
 #[cfg(test)]

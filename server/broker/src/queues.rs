@@ -12,10 +12,9 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use client::admin::{ClusterFault, FaultKind};
 use config::OffsetReset;
 use coordinator::share::requests::ShareKey;
-use model::{ErrorCode, Monotonic};
+use model::{ErrorCode, Fault, FaultCode, Monotonic};
 use protocol::Text;
 
 use crate::partitions::Partition;
@@ -137,14 +136,13 @@ pub(crate) async fn report_faults(workers: Arc<Workers>) {
         let faults = causes
             .into_iter()
             .take(FAULTS_MAX)
-            .map(|((group_id, (what, remedy)), partitions)| ClusterFault {
-                kind: FaultKind::StalledQueue,
-                detail: format!("Share group {group_id} {what}."),
-                remedy: remedy.to_owned(),
-                nodes: vec![broker.id()],
-                partitions,
+            .map(|((group_id, (what, remedy)), partitions)| {
+                let detail = format!("Share group {group_id} {what}.");
+                Fault::of_cluster(FaultCode::StalledQueue, detail, remedy)
+                    .caused_by(&[broker.id()])
+                    .affecting(partitions)
             });
-        broker.faults().set(FaultKind::StalledQueue, faults.collect());
+        broker.faults().set(FaultCode::StalledQueue, faults.collect());
     }
 }
 

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use client::admin::ClusterFault;
 use deployment::write_rules::WriteRules;
-use model::{BrokerId, ErrorCode, PartitionIndex, ProducerId, TopicName};
+use model::{BrokerId, ErrorCode, Fault, PartitionIndex, ProducerId, TopicName};
 use network::{Answer, Dispatch};
 use protocol::{Request, Response};
 
@@ -101,11 +100,7 @@ impl Workers {
     }
 
     /// Enforces `rules` on writes, and adds `faults` to the broker's health. Only the first call has an effect.
-    pub fn attach_plugins(
-        &self,
-        rules: Arc<dyn WriteRules>,
-        faults: impl Fn() -> Vec<ClusterFault> + Send + Sync + 'static,
-    ) {
+    pub fn attach_plugins(&self, rules: Arc<dyn WriteRules>, faults: impl Fn() -> Vec<Fault> + Send + Sync + 'static) {
         self.topic_validators.attach(rules);
         self.broker.faults().watch(faults);
     }

@@ -46,7 +46,6 @@ pub use configs::{
 };
 pub use elections::{Elected, Election};
 pub use groups::{CommittedOffset, GroupDescription, GroupKind, GroupListing, GroupMemberDescription};
-pub use health::{ClusterFault, FaultKind};
 pub use http_listeners::{FORWARDING_KEY_TAG, HttpAddress};
 pub use moves::MoveOptions;
 pub use node_report::{NodeReport, Warning};
@@ -55,6 +54,7 @@ pub use open_transactions::{OpenTransaction, OpenTransactions, StableEnds, Trans
 pub use plan::{Destination, Move};
 pub use producers::ActiveProducer;
 pub use quotas::{QuotaEntity, quota_entity, quota_names};
+pub use reported_faults::{FAULTS_TAG, encode_faults};
 pub use sample::{ClusterSample, Commit, GroupSample, Retention};
 pub use share_groups::ShareProgress;
 pub use state::{

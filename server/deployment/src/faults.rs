@@ -9,7 +9,7 @@ mod upstream;
 
 use std::ops::Range;
 
-use model::Timestamp;
+use model::{Fault, FaultCode, Impact, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Operation, TimeSource, WindowSpec};
@@ -60,27 +60,6 @@ impl Allowance {
             Allowance::Loop => "loop",
         }
     }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
-    pub code: &'static str,
-    pub impact: Impact,
-    /// Continues a sentence that begins with the processor's name.
-    pub condition: &'static str,
-    pub detail: String,
-    pub remedy: String,
-}
-
-/// The worst comes first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Impact {
-    /// A task gives no results, and probably will not until somebody acts.
-    Stalled,
-    /// The results lack records.
-    Incomplete,
-    /// A task continues by itself.
-    Delayed,
 }
 
 /// Whether a task's reason says that its owner lacks a right.
@@ -193,7 +172,7 @@ impl ProcessorStatus {
         let faults = self.tasks.iter().filter_map(|task| {
             let (code, impact, condition, reason, remedy) = match &task.phase {
                 TaskPhase::Stopped { reason } => (
-                    "processor_failed",
+                    FaultCode::ProcessorFailed,
                     Impact::Stalled,
                     "has stopped",
                     reason.as_str(),
@@ -201,21 +180,21 @@ impl ProcessorStatus {
                 ),
                 _ if self.deployed.deployment.paused => return None,
                 TaskPhase::BackingOff { reason } if is_denial(&self.deployed.deployment, reason) => (
-                    "processor_retrying",
+                    FaultCode::ProcessorRetrying,
                     Impact::Stalled,
                     LACKS_RIGHT,
                     reason.as_str(),
                     "Grant the right with `millstream acl allow`, and it continues by itself. Or deploy it again with another owner.",
                 ),
                 TaskPhase::BackingOff { reason } => (
-                    "processor_retrying",
+                    FaultCode::ProcessorRetrying,
                     if task.is_stuck { Impact::Stalled } else { Impact::Delayed },
                     "is retrying",
                     reason.as_str(),
                     "It continues by itself when the cause is gone.",
                 ),
                 TaskPhase::Running if task.is_rejecting => (
-                    "processor_rejecting",
+                    FaultCode::ProcessorRejecting,
                     Impact::Stalled,
                     "rejects its records",
                     task.last_rejection
@@ -226,13 +205,9 @@ impl ProcessorStatus {
                 ),
                 _ => return None,
             };
-            Some(Fault {
-                code,
-                impact,
-                condition,
-                detail: format!("Partition {}: {reason}.", task.partition),
-                remedy: remedy.to_owned(),
-            })
+
+            let detail = format!("Partition {}: {reason}.", task.partition);
+            Some(Fault::of_processor(code, impact, condition, detail, remedy))
         });
         faults.min_by_key(|fault| (fault.impact, fault.code))
     }
@@ -246,7 +221,7 @@ impl ProcessorStatus {
         };
 
         Some(incomplete(
-            "ignored_topic_plugins",
+            FaultCode::IgnoredTopicPlugins,
             "ignores the plugins of a topic",
             format!(
                 "Topic {topic} has a serde or a partitioner, but the tasks use the stored bytes and the default partitions."
@@ -257,16 +232,19 @@ impl ProcessorStatus {
 
     fn throttled(&self) -> Option<Fault> {
         let (task, key) = self.tasks.iter().find_map(|task| Some((task, task.quota.as_ref()?)))?;
-        Some(Fault {
-            code: "throttled",
-            impact: Impact::Delayed,
-            condition: "is slowed down",
-            detail: format!(
-                "In the last 10 seconds, partition {} has waited for its owner's quota {key}.",
-                task.partition
-            ),
-            remedy: "If its lag grows, raise the quota with `millstream quota set`.".to_owned(),
-        })
+        let detail = format!(
+            "In the last 10 seconds, partition {} has waited for its owner's quota {key}.",
+            task.partition
+        );
+        let remedy = "If its lag grows, raise the quota with `millstream quota set`.";
+
+        Some(Fault::of_processor(
+            FaultCode::Throttled,
+            Impact::Delayed,
+            "is slowed down",
+            detail,
+            remedy,
+        ))
     }
 
     fn deleted_unread(&self, now: Timestamp) -> Option<Fault> {
@@ -274,7 +252,7 @@ impl ProcessorStatus {
         (now.millis().saturating_sub(latest_ms) < DAY_MS).then(|| {
             let count = self.records().deleted_unread;
             incomplete(
-                "deleted_unread",
+                FaultCode::DeletedUnread,
                 "has missed records",
                 format!(
                     "In total, {count} offsets of its input were deleted before it read them. The results lack the records at \
@@ -312,7 +290,7 @@ impl ProcessorStatus {
         );
         let remedy = "Raise the input's retention if later replays must be complete. This warning ends a day after the deployment.";
         Some(incomplete(
-            "deleted_unread",
+            FaultCode::DeletedUnread,
             "has totals that lack the earliest records",
             detail,
             remedy,
@@ -373,7 +351,12 @@ impl ProcessorStatus {
         );
         let remedy = "Deploy it with `--idle-after`, so that the clock closes what is open. That takes up to the length of a \
                       window plus the grace period. With `--emit update`, windows give their results at once.";
-        Some(incomplete("overdue_results", "holds back results", detail, remedy))
+        Some(incomplete(
+            FaultCode::OverdueResults,
+            "holds back results",
+            detail,
+            remedy,
+        ))
     }
 
     /// Whether windows are open that began before the [`SETTINGS`] or the [`MODULE`] changed.
@@ -392,7 +375,7 @@ impl ProcessorStatus {
     fn mixed_modules(&self) -> Option<Fault> {
         (self.has_windows_from_before(MODULE) && self.mixed_state().is_none()).then(|| {
             incomplete(
-                "mixed_state",
+                FaultCode::MixedState,
                 "continues windows that another module began",
                 "Its module has changed. The windows that were open then mix results of the old and the new module.".to_owned(),
                 "If the modules compute or store different things, replay the processor with a new `--output-topic`. This warning \
@@ -404,7 +387,7 @@ impl ProcessorStatus {
     fn mixed_state(&self) -> Option<Fault> {
         self.has_windows_from_before(SETTINGS).then(|| {
             incomplete(
-                "mixed_state",
+                FaultCode::MixedState,
                 "continues windows that began with other settings",
                 "Its `config` or `time` has changed. The windows that were open then mix results of the old and the new \
                  settings."
@@ -420,18 +403,13 @@ impl ProcessorStatus {
 
     /// `processor_rejecting` then gives the cause.
     fn is_rejecting(&self) -> bool {
-        self.task_fault().is_some_and(|it| it.code == "processor_rejecting")
+        self.task_fault()
+            .is_some_and(|fault| fault.code == FaultCode::ProcessorRejecting)
     }
 }
 
-fn incomplete(code: &'static str, condition: &'static str, detail: String, remedy: &str) -> Fault {
-    Fault {
-        code,
-        impact: Impact::Incomplete,
-        condition,
-        detail,
-        remedy: remedy.to_owned(),
-    }
+fn incomplete(code: FaultCode, condition: &'static str, detail: String, remedy: &str) -> Fault {
+    Fault::of_processor(code, Impact::Degraded, condition, detail, remedy)
 }
 
 /// A duration as the command line takes it.

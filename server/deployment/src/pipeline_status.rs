@@ -3,17 +3,16 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::{Offset, PartitionIndex, Timestamp, TopicName};
+use model::{Fault, FaultCode, Impact, Offset, PartitionIndex, Timestamp, TopicName};
 
 use crate::closing::ClosingProgress;
-use crate::faults::{Fault, Impact};
 use crate::pipeline::{Intent, PipelineName, StepOutline, StoredPipeline};
 use crate::records::ProcessorName;
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use crate::stage::{INPUT_BLAME, Source, Stage, StateAction, StepCounts, TIME_BLAME, blamed_step};
 
 /// Behind a repartition topic, these repeat what an earlier stage reports.
-const PASSED_ON_CODES: [&str; 2] = ["upstream_fault", "repeated_input"];
+const PASSED_ON_CODES: [FaultCode; 2] = [FaultCode::UpstreamFault, FaultCode::RepeatedInput];
 
 #[derive(Clone, Debug)]
 pub struct PipelineStatus {
@@ -149,7 +148,7 @@ impl PipelineStatus {
         // A stage behind the first cannot tell that the timestamps which it gets come from a field.
         let mut stages = self.stages.iter().filter_map(StageStatus::stage);
         if stages.any(|stage| matches!(stage.source, Source::Topic { time: Some(_) })) {
-            warnings.retain(|(_, warning)| warning.code != "unused_time_field");
+            warnings.retain(|(_, warning)| warning.code != FaultCode::UnusedTimeField);
         }
         warnings.extend(self.current_stages().iter().filter_map(StageStatus::incomplete_counts));
         warnings.extend(self.closing_windows());
@@ -161,13 +160,16 @@ impl PipelineStatus {
             let stage = self.stages.iter().find(|stage| stage.processor.deployed.name == *name);
             stage.map_or_else(Vec::new, |stage| ClosingProgress::of_tasks(&stage.processor.tasks))
         });
-        let warning = Fault {
-            code: "closing_windows",
-            impact: Impact::Delayed,
-            condition: "is closing its windows",
-            detail: "Newer records wait until all its tasks have done that.".to_owned(),
-            remedy: "It continues by itself. To withdraw the request, pause and resume the pipeline.".to_owned(),
-        };
+        let detail = "Newer records wait until all its tasks have done that.".to_owned();
+        let remedy = "It continues by itself. To withdraw the request, pause and resume the pipeline.";
+
+        let warning = Fault::of_processor(
+            FaultCode::ClosingWindows,
+            Impact::Delayed,
+            "is closing its windows",
+            detail,
+            remedy,
+        );
         (!survey.is_complete()).then_some((None, warning))
     }
 
@@ -277,16 +279,19 @@ impl StageStatus {
         let task =
             unrestored.find(|it| matches!(it.phase, TaskPhase::BackingOff { .. } | TaskPhase::Stopped { .. }))?;
         let name = &self.processor.deployed.name;
-        let warning = Fault {
-            code: "incomplete_counts",
-            impact: Impact::Delayed,
-            condition: "shows incomplete counts",
-            detail: format!(
-                "Partition {} of {name} has not started, so its counts and earlier faults are missing.",
-                task.partition
-            ),
-            remedy: "They return when it runs.".to_owned(),
-        };
+        let detail = format!(
+            "Partition {} of {name} has not started, so its counts and earlier faults are missing.",
+            task.partition
+        );
+        let remedy = "They return when it runs.";
+
+        let warning = Fault::of_processor(
+            FaultCode::IncompleteCounts,
+            Impact::Delayed,
+            "shows incomplete counts",
+            detail,
+            remedy,
+        );
         Some((Some(name), warning))
     }
 
@@ -370,13 +375,16 @@ impl Intent {
             ),
             Intent::Delete => ("deletion", format!("run `millstream pipeline delete {name}`")),
         };
-        Fault {
-            code: "unfinished_change",
-            impact: Impact::Stalled,
-            condition: "does not run",
-            detail: format!("Its {what} has begun and is not finished."),
-            remedy: format!("If the request has failed or was interrupted, {remedy}."),
-        }
+        let detail = format!("Its {what} has begun and is not finished.");
+        let remedy = format!("If the request has failed or was interrupted, {remedy}.");
+
+        Fault::of_processor(
+            FaultCode::UnfinishedChange,
+            Impact::Stalled,
+            "does not run",
+            detail,
+            remedy,
+        )
     }
 }
 

@@ -9,13 +9,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
-use client::admin::{ClusterFault, FaultKind};
 use config::security::{
     HTTP_LISTENER, HttpAuthentication, HttpSecurity, ListenerSecurity, Login, OAuthSettings, SecuritySettings,
 };
 use config::{BrokerConfigs, BrokerSettings};
 use gateway::{Figure, Logins, SignOn};
-use model::{BrokerId, Timestamp};
+use model::{BrokerId, Fault, FaultCode, Timestamp};
 use network::security_configs::SecuredListeners;
 use network::{Connector, Gate, TokenVerifier};
 use security::acl::Hosts;
@@ -146,29 +145,23 @@ impl Protection {
         self.certificate_figures().into_iter().chain(dropped)
     }
 
-    pub(crate) fn faults(&self, broker: BrokerId, now: Timestamp) -> Vec<ClusterFault> {
-        let fault = |kind, detail: String, remedy: &str| ClusterFault {
-            kind,
-            detail,
-            remedy: remedy.to_owned(),
-            nodes: vec![broker],
-            partitions: Vec::new(),
-        };
+    pub(crate) fn faults(&self, broker: BrokerId, now: Timestamp) -> Vec<Fault> {
+        let fault = |code, detail: String, remedy: &str| Fault::of_cluster(code, detail, remedy).caused_by(&[broker]);
         let mut faults = Vec::new();
         if !self.authorizer.has_policy() && self.accounts.has_acls() {
             let detail = format!("The cluster has ACLs, but broker {broker} has no authorizer and allows everything.");
-            faults.push(fault(FaultKind::UnenforcedAcls, detail, ACLS_REMEDY));
+            faults.push(fault(FaultCode::UnenforcedAcls, detail, ACLS_REMEDY));
         }
         if self.has_outdated_acls() {
             let detail = format!(
                 "Broker {broker} cannot follow the controllers, so its users and ACLs may be out of date. It serves only super users."
             );
-            faults.push(fault(FaultKind::OutdatedAcls, detail, LEASE_REMEDY));
+            faults.push(fault(FaultCode::OutdatedAcls, detail, LEASE_REMEDY));
         }
         let causes = self.certificate_troubles(now);
         if !causes.is_empty() {
             let detail = format!("On broker {broker}, {}.", causes.join("; "));
-            faults.push(fault(FaultKind::Certificate, detail, CERTIFICATE_REMEDY));
+            faults.push(fault(FaultCode::Certificate, detail, CERTIFICATE_REMEDY));
         }
         faults
     }

@@ -1,4 +1,4 @@
-//! Basic types: ids, offsets, epochs, times, error codes and record batches.
+//! Basic types: ids, offsets, epochs, times, error codes, faults and record batches.
 //!
 //! All other crates use these types. Protocol sentinels such as `-1` become `Option`s at the protocol boundary, so
 //! these types always hold valid values. The crate is deterministic and uses no clock, disk or socket.
@@ -9,6 +9,7 @@ pub mod checksum;
 mod coordinator_partition;
 pub mod epoch;
 pub mod error_code;
+mod fault;
 mod gather;
 pub mod ids;
 mod number;
@@ -23,6 +24,7 @@ pub use arrivals::{Arrival, Arrivals};
 pub use coordinator_partition::coordinator_partition;
 pub use epoch::{ControllerEpoch, LeaderEpoch, ProducerEpoch};
 pub use error_code::ErrorCode;
+pub use fault::{Fault, FaultCode, Impact};
 pub use gather::Gather;
 pub use ids::{
     BrokerId, DirectoryId, GroupId, PartitionIndex, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::admin::{self, BrokerLoad, BrokerState, ClusterState, Elected, Move, PartitionState};
-use model::{BrokerId, Gather, TopicName, TopicPartition};
+use model::{BrokerId, Fault, Gather, Impact, TopicName, TopicPartition};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -331,10 +331,14 @@ impl From<&ClusterState> for ClusterHealth {
 
 impl ClusterHealth {
     #[must_use]
-    pub fn new(faults: Vec<admin::ClusterFault>) -> Self {
+    pub fn new(faults: Vec<Fault>) -> Self {
         let faults = faults.into_iter().map(|fault| ClusterFault {
-            code: fault.kind.code(),
-            severity: if fault.is_critical() { "critical" } else { "warning" },
+            code: fault.code.name(),
+            severity: if fault.impact == Impact::Stalled {
+                "critical"
+            } else {
+                "warning"
+            },
             detail: fault.detail,
             remedy: fault.remedy,
             nodes: numbers(&fault.nodes),

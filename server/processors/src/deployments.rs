@@ -20,7 +20,7 @@ use deployment::repeats::StoredHistory;
 use deployment::running::{Deployed, ModuleUser, TaskStatus};
 use deployment::write_rules::{Binding, WriteRules};
 use model::record_batch::Record;
-use model::{Offset, TopicId, TopicName};
+use model::{FaultCode, Offset, TopicId, TopicName};
 use plugin::{Digest, Logs, Measurements};
 use registry::Registry;
 use tokio::sync::watch;
@@ -46,7 +46,7 @@ pub(crate) struct Processor {
     pub(crate) offset: Offset,
     pub(crate) logs: Arc<Logs>,
     /// The codes of its current faults that are in `logs`.
-    pub(crate) logged_faults: Arc<std::sync::Mutex<Vec<&'static str>>>,
+    pub(crate) logged_faults: Arc<std::sync::Mutex<Vec<FaultCode>>>,
     pub(crate) measurements: Arc<Measurements>,
 }
 

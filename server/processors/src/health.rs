@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
-use client::admin::{ClusterFault, FaultKind};
-use deployment::faults::{Fault, Impact};
 use deployment::running::ProcessorStatus;
 use deployment::write_rules::{Binding, WriteRules};
-use model::{BrokerId, PartitionIndex, TopicName};
+use model::{BrokerId, Fault, FaultCode, Impact, PartitionIndex, TopicName};
 use plugin::logs::Level;
 use tracing::warn;
 
@@ -18,7 +16,7 @@ impl Plugins {
     /// The faults for `cluster health`. A processor's are reported by one broker: the first that is up and has a task of it.
     /// Each worker reports all, because it is asked alone.
     #[must_use]
-    pub fn faults(&self) -> Vec<ClusterFault> {
+    pub fn faults(&self) -> Vec<Fault> {
         let (id, layout, mut found) = (self.placement.node(), self.placement.layout(), Vec::new());
         let live = Vec::from_iter(layout.nodes().iter().filter(|it| it.is_live).map(|it| it.id));
         found.extend(self.registry.fault(id, layout.topic(schemas::store::TOPIC).is_some()));
@@ -43,32 +41,25 @@ impl Plugins {
             // A disconnected worker has a fault of its own, which explains why all its tasks retry.
             let is_explained = |fault: &Fault| fault.impact == Impact::Delayed && self.worker_fault().is_some();
             let shown = faults.into_iter().filter(|fault| is_reporter && !is_explained(fault));
-            found.extend(shown.map(|fault| ClusterFault {
-                kind: FaultKind::Processor,
-                detail: format!("Processor {} {}. {}", deployed.name, fault.condition, fault.detail),
-                remedy: fault.remedy,
-                nodes: vec![id],
-                partitions: Vec::new(),
+            found.extend(shown.map(|fault| {
+                let detail = format!("Processor {} {}. {}", deployed.name, fault.condition, fault.detail);
+                Fault::of_cluster(FaultCode::ProcessorFault, detail, fault.remedy).caused_by(&[id])
             }));
         }
         let reports_pipelines = live.first() == Some(&id) || self.placement.is_worker();
         let pipelines = self.pipelines().into_iter().filter(|_| reports_pipelines);
         found.extend(pipelines.filter_map(|pipeline| {
             let fault = pipeline.record.unfinished?.fault(&pipeline.name);
-            Some(ClusterFault {
-                kind: FaultKind::Processor,
-                detail: format!("Pipeline {} {}. {}", pipeline.name, fault.condition, fault.detail),
-                remedy: fault.remedy,
-                nodes: vec![id],
-                partitions: Vec::new(),
-            })
+            let detail = format!("Pipeline {} {}. {}", pipeline.name, fault.condition, fault.detail);
+
+            Some(Fault::of_cluster(FaultCode::ProcessorFault, detail, fault.remedy).caused_by(&[id]))
         }));
         found.extend(self.unenforced_validators());
         found
     }
 
     /// The partitions with a validator that a Kafka broker can lead. The first Millstream broker that is up reports them.
-    fn unenforced_validators(&self) -> Option<ClusterFault> {
+    fn unenforced_validators(&self) -> Option<Fault> {
         let layout = self.placement.layout();
         let nodes = layout.nodes();
         let is_kafka = |id: &BrokerId| nodes.iter().any(|it| it.id == *id && !it.runs_plugins);
@@ -89,15 +80,16 @@ impl Plugins {
             partitions.extend(exposed.map(|(partition, _)| name.partition(partition)));
         }
         let first = partitions.first()?;
-        Some(ClusterFault {
-            kind: FaultKind::UnenforcedValidator,
-            detail: format!(
-                "{first} has a validator or schema validation, and a replica on an Apache Kafka broker, which accepts any record while it leads."
-            ),
-            remedy: "Move these partitions to Millstream brokers, or turn the validation off.".to_owned(),
-            nodes: vec![self.placement.node()],
-            partitions,
-        })
+        let detail = format!(
+            "{first} has a validator or schema validation, and a replica on an Apache Kafka broker, which accepts any record while it leads."
+        );
+        let remedy = "Move these partitions to Millstream brokers, or turn the validation off.";
+
+        Some(
+            Fault::of_cluster(FaultCode::UnenforcedValidator, detail, remedy)
+                .caused_by(&[self.placement.node()])
+                .affecting(partitions),
+        )
     }
 
     /// Finds a processor's faults, and logs those of its records that are new. No single task can see them.
@@ -107,12 +99,12 @@ impl Plugins {
         let mut logged = processor.logged_faults.lock().unwrap_or_else(PoisonError::into_inner);
         for fault in faults
             .iter()
-            .filter(|it| it.impact == Impact::Incomplete && !logged.contains(&it.code))
+            .filter(|fault| fault.impact == Impact::Degraded && !logged.contains(&fault.code))
         {
-            warn!(plugin = %status.deployed.name, fault = fault.code, detail = fault.detail, "processor gives incomplete results");
+            warn!(plugin = %status.deployed.name, fault = fault.code.name(), detail = fault.detail, "processor gives incomplete results");
             let message = format!("the processor {}. {} {}", fault.condition, fault.detail, fault.remedy);
             // By this field, the merged log takes the entry from only one broker.
-            let fields = vec![("processor_fault".to_owned(), fault.code.to_owned())];
+            let fields = vec![("processor_fault".to_owned(), fault.code.name().to_owned())];
             processor
                 .logs
                 .push_from_node(now, PartitionIndex::new(0), Level::Warn, message, fields);

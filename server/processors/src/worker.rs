@@ -18,11 +18,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use client::admin::{ClusterFault, ClusterState, FaultKind};
+use client::admin::ClusterState;
 use client::{Client, Options};
 use deployment::assignment::{RELEASE_MARK, WorkerIdentity};
 use deployment::placement::Placement;
-use model::BrokerId;
+use model::{BrokerId, Fault, FaultCode};
 use plugin::Host;
 use security::Accounts;
 use tokio::sync::watch;
@@ -229,7 +229,7 @@ impl Plugins {
     }
 
     /// Returns when this worker has lost its group. On a broker, it never does.
-    pub async fn disconnected(&self) -> ClusterFault {
+    pub async fn disconnected(&self) -> Fault {
         disconnection(&await_layout(&*self.placement, |it| it.fault()).await)
     }
 
@@ -246,13 +246,8 @@ impl Plugins {
     }
 }
 
-fn disconnection(fault: &str) -> ClusterFault {
-    ClusterFault {
-        kind: FaultKind::WorkerDisconnected,
-        detail: format!("The {fault}."),
-        remedy: "Check that Kafka runs, and that the worker reaches the addresses which its brokers advertise."
-            .to_owned(),
-        nodes: Vec::new(),
-        partitions: Vec::new(),
-    }
+fn disconnection(fault: &str) -> Fault {
+    let remedy = "Check that Kafka runs, and that the worker reaches the addresses which its brokers advertise.";
+
+    Fault::of_cluster(FaultCode::WorkerDisconnected, format!("The {fault}."), remedy)
 }

@@ -5,8 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use client::admin::{ClusterFault, FaultKind};
-use model::BrokerId;
+use model::{BrokerId, Fault, FaultCode};
 use schemas::SchemaKey;
 use schemas::store::{Ledger, Reading, Store, TOPIC};
 use tracing::warn;
@@ -84,20 +83,17 @@ impl Registry {
         }
     }
 
-    pub fn fault(&self, broker: BrokerId, has_topic: bool) -> Option<ClusterFault> {
+    pub fn fault(&self, broker: BrokerId, has_topic: bool) -> Option<Fault> {
         let store = self.store();
         let lost = Some(self.ledger.current().missing(&store, has_topic)).filter(|it| *it > 0)?;
-        Some(ClusterFault {
-            kind: FaultKind::LostSchemas,
-            detail: format!(
-                "Topic {TOPIC} was deleted or has lost records. It lacks {lost} of the schemas that broker {broker} has seen."
-            ),
-            remedy: format!(
-                "Write a backup back to the topic, or run `millstream schema copy` from another registry. If no record needs \
-                 the schemas, stop the broker, delete {FILE_NAME} in its metadata log directory, and start it again."
-            ),
-            nodes: vec![broker],
-            partitions: Vec::new(),
-        })
+        let detail = format!(
+            "Topic {TOPIC} was deleted or has lost records. It lacks {lost} of the schemas that broker {broker} has seen."
+        );
+        let remedy = format!(
+            "Write a backup back to the topic, or run `millstream schema copy` from another registry. If no record needs \
+             the schemas, stop the broker, delete {FILE_NAME} in its metadata log directory, and start it again."
+        );
+
+        Some(Fault::of_cluster(FaultCode::LostSchemas, detail, remedy).caused_by(&[broker]))
     }
 }

@@ -1,54 +1,26 @@
-//! Checks that the manual's page on faults lists the codes that the server reports, and no others.
+//! Checks that the manual's page on faults lists the codes of `model::FaultCode`, and no others.
 //!
-//! The codes are read from the source, because most faults are hard to cause. The check in the other direction also
-//! notices a code that is written in a form which `FORMS` lacks.
+//! The codes are read from the source, so that xtask does not wait for a server crate to compile.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Context;
 
-use crate::root;
-
 const PAGE: &str = "docs/reference/faults.md";
-
-/// The start of a source file's path, and the text that precedes the code of a fault in such a file.
-const FORMS: &[(&str, &str)] = &[
-    ("server/client/src/admin/health.rs", "=>"),
-    ("server/gateway/src/routes/", "code:"),
-    ("server/monitor/src/", "code:"),
-    ("server/deployment/src/", "code:"),
-    ("server/deployment/src/faults", "incomplete("),
-    ("server/deployment/src/faults.rs", "=> ("),
-    ("server/processors/src/", "code:"),
-];
+const SOURCE: &str = "server/model/src/fault/code.rs";
 
 pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let read = |name: &str| std::fs::read_to_string(root.join(name)).with_context(|| format!("read {name}"));
-
-    let mut reported = BTreeSet::new();
-    for file in root::files(root)? {
-        let name = file.display().to_string();
-        if !name.ends_with(".rs") || name.contains("/tests") {
-            continue;
-        }
-
-        for (_, lead_in) in FORMS.iter().filter(|(start, _)| name.starts_with(start)) {
-            reported.extend(codes_after(lead_in, &read(&name)?).map(str::to_owned));
-        }
-    }
-
-    Ok(compare(&reported, &read(PAGE)?))
+    Ok(compare(&codes_in(&read(SOURCE)?), &read(PAGE)?))
 }
 
-/// Returns the string literals in snake case that follow `lead_in`, on its line or on the next.
-fn codes_after<'source>(lead_in: &str, source: &'source str) -> impl Iterator<Item = &'source str> {
-    let without_tests = source.split("\nmod tests {").next().unwrap_or(source);
-
-    without_tests.split(lead_in).skip(1).filter_map(|rest| {
-        let (literal, _) = rest.trim_start().strip_prefix('"')?.split_once('"')?;
-        is_code(literal).then_some(literal)
-    })
+/// Returns the names in the rows `Variant = "name";`.
+fn codes_in(source: &str) -> BTreeSet<String> {
+    let names = source
+        .lines()
+        .filter_map(|line| line.strip_suffix("\";")?.rsplit('"').next());
+    names.map(str::to_owned).collect()
 }
 
 fn is_code(text: &str) -> bool {
@@ -80,20 +52,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_read_from_the_source_without_its_tests() {
-        let source = r#"
-            incomplete("split_keys", "has split keys");
-            incomplete(
-                "throttled",
-            );
-            incomplete(code, "other");
-            incomplete("a sentence");
-        "#;
-        let source = format!("{source}\nmod tests {{ incomplete(\"invented\") }}");
-        assert_eq!(
-            Vec::from_iter(codes_after("incomplete(", &source)),
-            ["split_keys", "throttled"]
-        );
+    fn codes_are_read_from_the_rows_of_the_source() {
+        let source = "/// The rows `Variant = \"name\";`.\n    // Processors\n    SplitKeys = \"split_keys\";\n";
+        assert_eq!(Vec::from_iter(codes_in(source)), ["split_keys"]);
     }
 
     #[test]

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use client::admin::{ClusterFault, FaultKind, NodeReport};
-use model::{ErrorCode, TopicPartition};
+use client::admin::{FAULTS_TAG, NodeReport};
+use model::{ErrorCode, Fault, FaultCode, TopicPartition};
 use network::Answer;
 use protocol::Text;
 use protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
@@ -31,11 +31,11 @@ pub(crate) async fn handle(
     request: DescribeLogDirsRequest,
 ) -> Answer {
     let wants_report = request.unknown_tagged_fields.get(NodeReport::TAG).is_some();
-    let wants_faults = request.unknown_tagged_fields.get(ClusterFault::TAG).is_some();
+    let wants_faults = request.unknown_tagged_fields.get(FAULTS_TAG).is_some();
     let answering = broker.clone();
     let mut done = tokio::task::spawn_blocking(move || {
         if wants_faults {
-            answering.faults().set(FaultKind::FullDisk, full_disks(&answering));
+            answering.faults().set(FaultCode::FullDisk, full_disks(&answering));
         }
         answer(&answering, &request)
     })
@@ -47,7 +47,7 @@ pub(crate) async fn handle(
             fields.push(NodeReport::TAG, report);
         }
         if wants_faults {
-            fields.push(ClusterFault::TAG, broker.faults().encode());
+            fields.push(FAULTS_TAG, broker.faults().encode());
         }
     }
     // The node is shutting down.
@@ -76,7 +76,7 @@ fn answer(broker: &Broker, request: &DescribeLogDirsRequest) -> DescribeLogDirsR
 }
 
 /// A full directory has released its reserve, so its free space does not show that it takes no records.
-fn full_disks(broker: &Broker) -> Vec<ClusterFault> {
+fn full_disks(broker: &Broker) -> Vec<Fault> {
     let id = broker.id();
     let faults = broker.directories().shortages().into_iter().map(|(path, shortage)| {
         let mut led = broker.partitions().all();
@@ -88,16 +88,15 @@ fn full_disks(broker: &Broker) -> Vec<ClusterFault> {
             "Writes fail on the partitions that it leads"
         };
         let missing_bytes = shortage.needed_bytes.saturating_sub(shortage.available_bytes);
-        ClusterFault {
-            kind: FaultKind::FullDisk,
-            detail: format!("Log directory {} of broker {id} is full. {consequence}.", shown(&path)),
-            remedy: format!(
-                "Free {} MiB: lower retention, trim or delete topics, move partitions away or enlarge the disk.",
-                missing_bytes.div_ceil(1 << 20).max(1)
-            ),
-            nodes: vec![id],
-            partitions: led.iter().map(|partition| partition.topic_partition()).collect(),
-        }
+        let detail = format!("Log directory {} of broker {id} is full. {consequence}.", shown(&path));
+        let remedy = format!(
+            "Free {} MiB: lower retention, trim or delete topics, move partitions away or enlarge the disk.",
+            missing_bytes.div_ceil(1 << 20).max(1)
+        );
+
+        Fault::of_cluster(FaultCode::FullDisk, detail, remedy)
+            .caused_by(&[id])
+            .affecting(led.iter().map(|partition| partition.topic_partition()).collect())
     });
     faults.collect()
 }

@@ -1,8 +1,7 @@
 //! `cluster voters`: the members of the controller quorum.
 
 use clap::{Args, Subcommand};
-use client::admin::FaultKind;
-use model::BrokerId;
+use model::{BrokerId, FaultCode};
 use monitor::cluster_documents::QuorumStatus;
 use serde_json::json;
 
@@ -67,7 +66,7 @@ async fn add(Session { client, context }: &Session, id: BrokerId) -> anyhow::Res
         tell("warning: a quorum of two voters stops if either fails; add a third");
     }
     for fault in client.cluster_state(context).await?.faults() {
-        if fault.kind == FaultKind::StandaloneConfiguration {
+        if fault.code == FaultCode::StandaloneConfiguration {
             tell(&format!("warning: {} {}", fault.detail, fault.remedy));
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BrokerId, Gather, TopicPartition};
+use model::{BrokerId, Fault, FaultCode, Gather, TopicPartition};
 
 use super::open_transactions::{OpenTransaction, TransactionStatus};
 use super::state::{BrokerState, ClusterState, NodeSettings, PartitionState, Quorum, QuorumMember, except};
@@ -17,113 +17,6 @@ const TRANSACTION_AGE_USUAL_MAX: Duration = Duration::from_secs(60);
 const TRANSACTION_ABORT_WAIT_MAX: Duration = Duration::from_secs(60);
 const TRANSACTIONS_NAMED_MAX: usize = 3;
 const LOCAL_HOSTS: [&str; 4] = ["localhost", "127.0.0.1", "0.0.0.0", "[::1]"];
-
-/// The kinds of faults, worst first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum FaultKind {
-    WorkerDisconnected,
-    NoQuorum,
-    OfflinePartitions,
-    UnderMinInSync,
-    OutdatedAcls,
-    HangingTransaction,
-    CorruptRecords,
-    TruncatedRecords,
-    LostSchemas,
-    /// A share group cannot store its progress or its dead letters.
-    StalledQueue,
-    UnauthorizedNodes,
-    DuplicateAddress,
-    OfflineDirectory,
-    FullDisk,
-    FencedBroker,
-    UnreachableBroker,
-    UnderReplicated,
-    LongTransaction,
-    ReplacedVoter,
-    LaggingVoter,
-    StandaloneConfiguration,
-    Uncleanable,
-    StrayPartitions,
-    IgnoredRemoteStorage,
-    UnenforcedAcls,
-    Certificate,
-    UnenforcedValidator,
-    Processor,
-}
-
-impl FaultKind {
-    /// The stable name for programs.
-    #[must_use]
-    pub const fn code(self) -> &'static str {
-        match self {
-            FaultKind::WorkerDisconnected => "worker_disconnected",
-            FaultKind::NoQuorum => "no_quorum",
-            FaultKind::OfflinePartitions => "offline_partitions",
-            FaultKind::UnderMinInSync => "under_min_isr_partitions",
-            FaultKind::OutdatedAcls => "outdated_acls",
-            FaultKind::HangingTransaction => "hanging_transaction",
-            FaultKind::CorruptRecords => "corrupt_records",
-            FaultKind::TruncatedRecords => "truncated_records",
-            FaultKind::DuplicateAddress => "duplicate_address",
-            FaultKind::OfflineDirectory => "offline_directory",
-            FaultKind::FullDisk => "full_disk",
-            FaultKind::FencedBroker => "fenced_broker",
-            FaultKind::UnreachableBroker => "unreachable_broker",
-            FaultKind::UnderReplicated => "under_replicated_partitions",
-            FaultKind::LongTransaction => "long_transaction",
-            FaultKind::ReplacedVoter => "replaced_voter",
-            FaultKind::LaggingVoter => "lagging_voter",
-            FaultKind::StandaloneConfiguration => "standalone_configuration",
-            FaultKind::Uncleanable => "uncleanable_partitions",
-            FaultKind::StrayPartitions => "stray_partitions",
-            FaultKind::IgnoredRemoteStorage => "ignored_remote_storage",
-            FaultKind::UnenforcedAcls => "unenforced_acls",
-            FaultKind::UnauthorizedNodes => "unauthorized_nodes",
-            FaultKind::LostSchemas => "lost_schemas",
-            FaultKind::StalledQueue => "stalled_queue",
-            FaultKind::Certificate => "certificate",
-            FaultKind::UnenforcedValidator => "unenforced_validator",
-            FaultKind::Processor => "processor_fault",
-        }
-    }
-
-    /// Whether requests fail or readers are stuck now. Other faults reduce the margin for the next failure.
-    #[must_use]
-    pub fn is_critical(self) -> bool {
-        self <= FaultKind::HangingTransaction
-    }
-}
-
-/// Something that needs an operator's attention.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ClusterFault {
-    pub kind: FaultKind,
-    /// What is wrong, and why.
-    pub detail: String,
-    pub remedy: String,
-    /// The nodes that cause it.
-    pub nodes: Vec<BrokerId>,
-    pub partitions: Vec<TopicPartition>,
-}
-
-impl ClusterFault {
-    /// As [`FaultKind::is_critical`]. A full disk is critical too if it lists partitions, because writes to them fail.
-    #[must_use]
-    pub fn is_critical(&self) -> bool {
-        self.kind.is_critical() || (self.kind == FaultKind::FullDisk && !self.partitions.is_empty())
-    }
-
-    fn new(kind: FaultKind, nodes: &[BrokerId], detail: String, remedy: impl Into<String>) -> Self {
-        ClusterFault {
-            kind,
-            detail,
-            remedy: remedy.into(),
-            nodes: nodes.to_vec(),
-            partitions: Vec::new(),
-        }
-    }
-}
 
 const KAFKA_REMEDY: &str = "Check the nodes of the Kafka cluster, and repair it with Kafka's own tools.";
 const ELECT_REMEDY: &str = "If that data is gone, `millstream cluster elect --unclean` elects the most complete of the \
@@ -139,7 +32,7 @@ const LONG_TRANSACTION_REMEDY: &str = "Check the producer. The coordinator abort
 impl ClusterState {
     /// The faults, worst first. A healthy cluster has none.
     #[must_use]
-    pub fn faults(&self) -> Vec<ClusterFault> {
+    pub fn faults(&self) -> Vec<Fault> {
         let mut faults = self.partition_faults();
         for broker in self.brokers.values() {
             if broker.fenced {
@@ -147,12 +40,12 @@ impl ClusterState {
             } else {
                 let is_full = self.full_disks().any(|fault| fault.nodes == [broker.node.id]);
                 let found = broker_faults(broker).into_iter();
-                faults.extend(found.filter(|fault| !is_full || fault.kind != FaultKind::FullDisk));
+                faults.extend(found.filter(|fault| !is_full || fault.code != FaultCode::FullDisk));
             }
         }
         faults.extend(self.address_faults());
-        faults.extend(self.transaction_fault(FaultKind::HangingTransaction, HANGING_TRANSACTION_REMEDY));
-        faults.extend(self.transaction_fault(FaultKind::LongTransaction, LONG_TRANSACTION_REMEDY));
+        faults.extend(self.transaction_fault(FaultCode::HangingTransaction, HANGING_TRANSACTION_REMEDY));
+        faults.extend(self.transaction_fault(FaultCode::LongTransaction, LONG_TRANSACTION_REMEDY));
         faults.extend(self.reported_faults.iter().cloned());
         match &self.quorum {
             Some(quorum) => {
@@ -167,35 +60,35 @@ impl ClusterState {
                 faults.extend(self.missing_votes(quorum));
             }
             None if !self.lacks_controller() => {}
-            None => faults.push(ClusterFault::new(
-                FaultKind::NoQuorum,
-                &Vec::from_iter(
-                    self.configured_voters()
-                        .into_iter()
-                        .filter(|id| self.brokers.contains_key(id) && !self.is_running(*id)),
-                ),
-                "No active controller answers. Failed leaders are not replaced, and this report may be out of date."
-                    .to_owned(),
-                "Start a majority of the voters, and check that all nodes reach their controller listeners. If a majority is \
-                 lost for good, stop a surviving controller and run `millstream cluster recover --config FILE` there.",
-            )),
+            None => faults.push(self.no_quorum_fault()),
         }
         if self.is_apache_kafka {
             // Kafka never founds a cluster by itself, and our cluster commands are not made for it.
-            faults.retain(|it| it.kind != FaultKind::StandaloneConfiguration);
+            faults.retain(|fault| fault.code != FaultCode::StandaloneConfiguration);
             for fault in faults.iter_mut().filter(|it| it.remedy.contains("`millstream cluster")) {
                 KAFKA_REMEDY.clone_into(&mut fault.remedy);
             }
         }
-        faults.sort_by_key(|fault| fault.kind);
+        faults.sort_by_key(|fault| fault.code);
         faults
     }
 
+    fn no_quorum_fault(&self) -> Fault {
+        let mut stopped = Vec::from_iter(self.configured_voters());
+        stopped.retain(|id| self.brokers.contains_key(id) && !self.is_running(*id));
+
+        let detail =
+            "No active controller answers. Failed leaders are not replaced, and this report may be out of date.";
+        let remedy = "Start a majority of the voters, and check that all nodes reach their controller listeners. If a majority is \
+                      lost for good, stop a surviving controller and run `millstream cluster recover --config FILE` there.";
+        Fault::of_cluster(FaultCode::NoQuorum, detail.to_owned(), remedy).caused_by(&stopped)
+    }
+
     /// The directories that take no records, as their brokers report them.
-    fn full_disks(&self) -> impl Iterator<Item = &ClusterFault> {
+    fn full_disks(&self) -> impl Iterator<Item = &Fault> {
         self.reported_faults
             .iter()
-            .filter(|fault| fault.kind == FaultKind::FullDisk)
+            .filter(|fault| fault.code == FaultCode::FullDisk)
     }
 
     fn is_led_on_full_disk(&self, name: &TopicPartition) -> bool {
@@ -207,7 +100,7 @@ impl ClusterState {
     }
 
     /// A quorum of fewer than three voters survives no failure, although its controllers might.
-    fn missing_votes(&self, quorum: &Quorum) -> Vec<ClusterFault> {
+    fn missing_votes(&self, quorum: &Quorum) -> Vec<Fault> {
         let controllers = self.settings.iter().filter(|(_, it)| it.is_controller);
         let without_vote = controllers.map(|(id, _)| *id).filter(|id| quorum.voter(*id).is_none());
         let running: Vec<BrokerId> = without_vote.filter(|id| self.is_running(*id)).collect();
@@ -217,16 +110,16 @@ impl ClusterState {
         let faults = running.into_iter().map(|id| {
             let detail = format!("Controller {id} has no vote, so the cluster stops if one voter fails.");
             let remedy = format!("Run `millstream cluster voters add {id}`.");
-            ClusterFault::new(FaultKind::ReplacedVoter, &[id], detail, remedy)
+            Fault::of_cluster(FaultCode::ReplacedVoter, detail, remedy).caused_by(&[id])
         });
         faults.collect()
     }
 
     /// A node that is down, with its consequences for the partitions and the quorum.
-    fn fenced_fault(&self, id: BrokerId) -> ClusterFault {
+    fn fenced_fault(&self, id: BrokerId) -> Fault {
         let hosted = || self.partitions.iter().filter(|(_, it)| it.replicas.contains(&id));
         let failing = hosted().filter(|(name, partition)| {
-            self.is_led_on_full_disk(name) || self.diagnose(partition).is_some_and(|(kind, _)| kind.is_critical())
+            self.is_led_on_full_disk(name) || self.diagnose(partition).is_some_and(|(code, _)| code.is_outage())
         });
         let mut partitions: Vec<TopicPartition> = hosted().map(|(name, _)| name.clone()).collect();
         sort_for_reports(&mut partitions);
@@ -262,14 +155,13 @@ impl ClusterState {
                 commands.join(", then ")
             );
         }
-        ClusterFault {
-            partitions,
-            ..ClusterFault::new(FaultKind::FencedBroker, &[id], detail, remedy)
-        }
+        Fault::of_cluster(FaultCode::FencedBroker, detail, remedy)
+            .caused_by(&[id])
+            .affecting(partitions)
     }
 
     /// One fault for each address that several running brokers advertise.
-    fn address_faults(&self) -> Vec<ClusterFault> {
+    fn address_faults(&self) -> Vec<Fault> {
         let mut advertisers: BTreeMap<String, Vec<BrokerId>> = BTreeMap::new();
         for broker in self.brokers.values().filter(|broker| !broker.fenced) {
             let address = broker.node.address().to_ascii_lowercase();
@@ -282,16 +174,16 @@ impl ClusterState {
                 brokers(&ids)
             );
             let remedy = "Set advertised.listeners on each broker to an address of its own, and restart it.";
-            ClusterFault::new(FaultKind::DuplicateAddress, &ids, detail, remedy)
+            Fault::of_cluster(FaultCode::DuplicateAddress, detail, remedy).caused_by(&ids)
         });
         faults.collect()
     }
 
     /// One fault for all transactions of a kind. It names the oldest ones.
-    fn transaction_fault(&self, kind: FaultKind, remedy: &str) -> Option<ClusterFault> {
+    fn transaction_fault(&self, code: FaultCode, remedy: &str) -> Option<Fault> {
         let mut found: Vec<(Duration, &OpenTransaction)> = Vec::new();
         for transaction in &self.open_transactions {
-            let judged = judge_transaction(&transaction.status).filter(|(its_kind, _)| *its_kind == kind);
+            let judged = judge_transaction(&transaction.status).filter(|(its_code, _)| *its_code == code);
             found.extend(judged.map(|(_, age)| (age, transaction)));
         }
         if found.is_empty() {
@@ -308,38 +200,35 @@ impl ClusterState {
         for (_, transaction) in found.iter().take(TRANSACTIONS_NAMED_MAX) {
             detail += &format!(" {}", transaction_detail(transaction));
         }
-        Some(ClusterFault {
-            partitions,
-            ..ClusterFault::new(kind, &[], detail, remedy)
-        })
+        Some(Fault::of_cluster(code, detail, remedy).affecting(partitions))
     }
 
     /// One fault for each kind, with all its partitions.
-    fn partition_faults(&self) -> Vec<ClusterFault> {
-        let mut found: BTreeMap<FaultKind, (BTreeSet<BrokerId>, Vec<TopicPartition>)> = BTreeMap::new();
+    fn partition_faults(&self) -> Vec<Fault> {
+        let mut found: BTreeMap<FaultCode, (BTreeSet<BrokerId>, Vec<TopicPartition>)> = BTreeMap::new();
         for (name, partition) in &self.partitions {
-            if let Some((kind, missing)) = self.diagnose(partition) {
+            if let Some((code, missing)) = self.diagnose(partition) {
                 // The fault of a fenced broker includes the replicas that are missing because of it.
-                if kind == FaultKind::UnderReplicated && missing.iter().all(|id| self.is_fenced(*id)) {
+                if code == FaultCode::UnderReplicatedPartitions && missing.iter().all(|id| self.is_fenced(*id)) {
                     continue;
                 }
-                let (nodes, partitions) = found.entry(kind).or_default();
+                let (nodes, partitions) = found.entry(code).or_default();
                 nodes.extend(missing);
                 partitions.push(name.clone());
             }
         }
-        let faults = found.into_iter().map(|(kind, (nodes, mut partitions))| {
+        let faults = found.into_iter().map(|(code, (nodes, mut partitions))| {
             sort_for_reports(&mut partitions);
             let nodes: Vec<BrokerId> = nodes.into_iter().collect();
             let subject = match partitions.len() {
                 1 => "1 partition is".to_owned(),
                 count => format!("{count} partitions are"),
             };
-            let condition = match kind {
-                FaultKind::OfflinePartitions => {
+            let condition = match code {
+                FaultCode::OfflinePartitions => {
                     "offline, so reads and writes fail. Acknowledged records may be only on"
                 }
-                FaultKind::UnderMinInSync => {
+                FaultCode::UnderMinIsrPartitions => {
                     "below min.insync.replicas, so writes with acks=all fail and reads can lack the latest records. \
                      Replicas are out of sync on"
                 }
@@ -349,37 +238,35 @@ impl ClusterState {
                 _ => "under-replicated. Reads and writes still work. Replicas are out of sync on",
             };
             let detail = format!("{subject} {condition} {}.", brokers(&nodes));
-            ClusterFault {
-                kind,
-                detail,
-                remedy: self.partition_remedy(kind, &nodes, &partitions),
-                nodes,
-                partitions,
-            }
+            let remedy = self.partition_remedy(code, &nodes, &partitions);
+
+            Fault::of_cluster(code, detail, remedy)
+                .caused_by(&nodes)
+                .affecting(partitions)
         });
         faults.collect()
     }
 
-    fn diagnose(&self, partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
+    fn diagnose(&self, partition: &PartitionState) -> Option<(FaultCode, Vec<BrokerId>)> {
         self.stranded(partition).or_else(|| worst_fault(partition))
     }
 
     /// Without a controller, a partition stays with its dead leader. After a crash of all nodes it does so until that
     /// broker is fenced, and its other replicas cannot catch up meanwhile.
-    fn stranded(&self, partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
+    fn stranded(&self, partition: &PartitionState) -> Option<(FaultCode, Vec<BrokerId>)> {
         let leader = partition
             .leader
             .filter(|id| !self.is_running(*id) && (self.quorum.is_none() || worst_fault(partition).is_some()))?;
-        Some((FaultKind::OfflinePartitions, vec![leader]))
+        Some((FaultCode::OfflinePartitions, vec![leader]))
     }
 
-    fn partition_remedy(&self, kind: FaultKind, nodes: &[BrokerId], partitions: &[TopicPartition]) -> String {
+    fn partition_remedy(&self, code: FaultCode, nodes: &[BrokerId], partitions: &[TopicPartition]) -> String {
         let (running, down): (Vec<BrokerId>, Vec<BrokerId>) = nodes.iter().partition(|id| self.is_running(**id));
         let mut steps = Vec::new();
         if !down.is_empty() {
             steps.push(format!("Start {}.", brokers(&down)));
         }
-        if kind == FaultKind::OfflinePartitions {
+        if code == FaultCode::OfflinePartitions {
             if !running.is_empty() {
                 steps.push(format!("Restore the log directories of {}.", brokers(&running)));
             }
@@ -410,7 +297,7 @@ impl ClusterState {
 }
 
 /// A partition's worst fault, and the replicas that it lacks. Replicas that a move adds are expected to be behind.
-fn worst_fault(partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)> {
+fn worst_fault(partition: &PartitionState) -> Option<(FaultCode, Vec<BrokerId>)> {
     let original = partition.original();
     if partition.leader.is_none() {
         let awaited = if partition.awaited.is_empty() {
@@ -418,27 +305,27 @@ fn worst_fault(partition: &PartitionState) -> Option<(FaultKind, Vec<BrokerId>)>
         } else {
             partition.awaited.clone()
         };
-        return Some((FaultKind::OfflinePartitions, awaited));
+        return Some((FaultCode::OfflinePartitions, awaited));
     }
-    let kind = match partition.in_sync.len() {
+    let code = match partition.in_sync.len() {
         count if count >= original.len() => return None,
-        count if partition.min_in_sync.is_some_and(|minimum| count < minimum) => FaultKind::UnderMinInSync,
-        _ => FaultKind::UnderReplicated,
+        count if partition.min_in_sync.is_some_and(|minimum| count < minimum) => FaultCode::UnderMinIsrPartitions,
+        _ => FaultCode::UnderReplicatedPartitions,
     };
-    Some((kind, except(&original, &partition.in_sync)))
+    Some((code, except(&original, &partition.in_sync)))
 }
 
 /// The fault that an open transaction is, if any, and the age by which it ranks.
-fn judge_transaction(status: &TransactionStatus) -> Option<(FaultKind, Duration)> {
+fn judge_transaction(status: &TransactionStatus) -> Option<(FaultCode, Duration)> {
     let age = match status {
-        TransactionStatus::Hanging => return Some((FaultKind::HangingTransaction, Duration::MAX)),
+        TransactionStatus::Hanging => return Some((FaultCode::HangingTransaction, Duration::MAX)),
         TransactionStatus::Coordinated { age, timeout, .. } if *age > *timeout + TRANSACTION_ABORT_WAIT_MAX => {
-            return Some((FaultKind::HangingTransaction, *age));
+            return Some((FaultCode::HangingTransaction, *age));
         }
         TransactionStatus::Coordinated { age, .. } => *age,
         TransactionStatus::Unknown { last_record_age } => (*last_record_age)?,
     };
-    (age > TRANSACTION_AGE_USUAL_MAX).then_some((FaultKind::LongTransaction, age))
+    (age > TRANSACTION_AGE_USUAL_MAX).then_some((FaultCode::LongTransaction, age))
 }
 
 fn transaction_detail(transaction: &OpenTransaction) -> String {
@@ -476,23 +363,23 @@ fn transaction_detail(transaction: &OpenTransaction) -> String {
     )
 }
 
-fn broker_faults(broker: &BrokerState) -> Vec<ClusterFault> {
+fn broker_faults(broker: &BrokerState) -> Vec<Fault> {
     let id = broker.node.id;
     let Some(directories) = &broker.directories else {
         let detail = format!("Broker {id} does not answer at {}.", broker.node.address());
         let remedy = "Check its process, its advertised.listeners and the network.";
-        return vec![ClusterFault::new(FaultKind::UnreachableBroker, &[id], detail, remedy)];
+        return vec![Fault::of_cluster(FaultCode::UnreachableBroker, detail, remedy).caused_by(&[id])];
     };
     let faults = directories.iter().filter_map(|directory| {
-        let (kind, condition, remedy) = if directory.offline {
+        let (code, condition, remedy) = if directory.offline {
             (
-                FaultKind::OfflineDirectory,
+                FaultCode::OfflineDirectory,
                 "is offline",
                 "Repair or replace the disk, then restart the broker.",
             )
         } else if directory.usable_bytes? < FULL_BELOW_BYTES.min(directory.total_bytes? / 100) {
             (
-                FaultKind::FullDisk,
+                FaultCode::FullDisk,
                 "has less than 1% free space",
                 "Lower retention, move partitions away or enlarge the disk.",
             )
@@ -500,17 +387,17 @@ fn broker_faults(broker: &BrokerState) -> Vec<ClusterFault> {
             return None;
         };
         let detail = format!("Log directory {} of broker {id} {condition}.", directory.path);
-        Some(ClusterFault::new(kind, &[id], detail, remedy))
+        Some(Fault::of_cluster(code, detail, remedy).caused_by(&[id]))
     });
     faults.collect()
 }
 
-fn voter_fault(quorum: &Quorum, voter: &QuorumMember) -> Option<ClusterFault> {
+fn voter_fault(quorum: &Quorum, voter: &QuorumMember) -> Option<Fault> {
     let id = voter.id;
     if quorum.is_replaced(voter) {
         let detail = format!("Controller {id} has a new disk and no vote. The vote belongs to its old directory.");
         let remedy = format!("Run `millstream cluster voters remove {id}`, then `millstream cluster voters add {id}`.");
-        return Some(ClusterFault::new(FaultKind::ReplacedVoter, &[id], detail, remedy));
+        return Some(Fault::of_cluster(FaultCode::ReplacedVoter, detail, remedy).caused_by(&[id]));
     }
     let detail = match voter.since_caught_up {
         _ if !voter.is_lagging() => return None,
@@ -523,11 +410,11 @@ fn voter_fault(quorum: &Quorum, voter: &QuorumMember) -> Option<ClusterFault> {
     let remedy = format!(
         "Start it, or check its disk and network. If it is gone for good, run `millstream cluster voters remove {id}`."
     );
-    Some(ClusterFault::new(FaultKind::LaggingVoter, &[id], detail, remedy))
+    Some(Fault::of_cluster(FaultCode::LaggingVoter, detail, remedy).caused_by(&[id]))
 }
 
 /// An empty controller founds a cluster if its own keys name no other controller.
-fn standalone_fault(quorum: &Quorum, voter: &QuorumMember, settings: &NodeSettings) -> Option<ClusterFault> {
+fn standalone_fault(quorum: &Quorum, voter: &QuorumMember, settings: &NodeSettings) -> Option<Fault> {
     let (id, endpoint) = (voter.id, voter.endpoint.as_ref()?);
     let is_own = |address: &String| {
         *address == endpoint.address()
@@ -545,7 +432,7 @@ fn standalone_fault(quorum: &Quorum, voter: &QuorumMember, settings: &NodeSettin
         let detail = format!("The configuration of controller {id} names no other controller. With an empty disk it would found a second cluster.");
         let action = if settings.voters.is_empty() { "Add" } else { "Remove controller.quorum.voters and add" };
         let remedy = format!("{action} this line, which takes effect at its next start: {}", quorum.bootstrap_line());
-        ClusterFault::new(FaultKind::StandaloneConfiguration, &[id], detail, remedy)
+        Fault::of_cluster(FaultCode::StandaloneConfiguration, detail, remedy).caused_by(&[id])
     })
 }
 
@@ -580,7 +467,7 @@ mod tests {
         state
             .faults()
             .iter()
-            .map(|fault| format!("{} {:?}", fault.kind.code(), fault.nodes))
+            .map(|fault| format!("{} {:?}", fault.code.name(), fault.nodes))
             .collect()
     }
 
@@ -619,7 +506,7 @@ mod tests {
             state.quorum.as_mut().unwrap().voters[2].since_caught_up = None;
             state.partitions.values_mut().next().unwrap().in_sync = ids(&[1, 2]);
             assert_eq!(found(&state), ["fenced_broker [3]"]);
-            let ClusterFault { detail, remedy, .. } = state.faults().remove(0);
+            let Fault { detail, remedy, .. } = state.faults().remove(0);
             assert!(detail.contains("writes still work. The quorum works with"), "{detail}");
             assert!(remedy.contains(drain) && remedy.contains("voters remove 3"), "{remedy}");
 
@@ -640,14 +527,15 @@ mod tests {
                 usable_bytes: Some(0),
                 ..Default::default()
             }]);
-            assert!(!state.faults()[0].is_critical());
+            assert_eq!(state.faults()[0].impact, model::Impact::Degraded);
 
-            state.reported_faults.push(ClusterFault {
-                partitions: state.partitions.keys().cloned().collect(),
-                ..ClusterFault::new(FaultKind::FullDisk, &ids(&[1]), String::new(), "")
-            });
+            state.reported_faults.push(
+                Fault::of_cluster(FaultCode::FullDisk, String::new(), "")
+                    .caused_by(&ids(&[1]))
+                    .affecting(state.partitions.keys().cloned().collect()),
+            );
             let [full, other] = <[_; 2]>::try_from(state.faults()).unwrap();
-            assert!(full.is_critical());
+            assert_eq!(full.impact, model::Impact::Stalled);
             assert!(!other.detail.contains("writes still work"), "{}", other.detail);
         }
     }
@@ -697,8 +585,8 @@ mod tests {
             (unknown(100_000), Some(("long_transaction", false))),
         ] {
             let faults = held_back(vec![status.clone()]).faults();
-            let kind = faults.first().map(|it| (it.kind.code(), it.kind.is_critical()));
-            assert_eq!(kind, expected, "{status:?}");
+            let code = faults.first().map(|it| (it.code.name(), it.code.is_outage()));
+            assert_eq!(code, expected, "{status:?}");
         }
     }
 
@@ -765,7 +653,7 @@ mod tests {
                 is_apache_kafka,
                 ..cluster("aaa", &[&[1, 2]])
             };
-            let has_fault = state.faults().iter().any(|fault| fault.kind == FaultKind::NoQuorum);
+            let has_fault = state.faults().iter().any(|fault| fault.code == FaultCode::NoQuorum);
             assert_eq!(has_fault, lacks_controller, "{quorum_access:?}");
         }
     }

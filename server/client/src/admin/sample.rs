@@ -21,12 +21,12 @@ use protocol::messages::offset_for_leader_epoch_request::{
 };
 use tokio::task::JoinSet;
 
-use super::ClusterFault;
 use super::configs::ConfigResource;
 use super::groups::{GroupDescription, SHARE, classic_group, committed, consumer_group};
 use super::node_report::NodeReport;
 use super::offsets::{OffsetSpec, probe_offsets};
 use super::probe::{Session, partition_from, values_from, values_request};
+use super::reported_faults::FAULTS_TAG;
 use super::share_groups::{ShareProgress, progress_from, progress_request};
 use super::state::ClusterState;
 use crate::{CallContext, CaughtUp, Client, Error, Isolation};
@@ -278,13 +278,13 @@ async fn report(session: &mut Session) -> Option<(NodeReport, bool)> {
         ..Default::default()
     };
     request.unknown_tagged_fields.push(NodeReport::TAG, Bytes::new());
-    request.unknown_tagged_fields.push(ClusterFault::TAG, Bytes::new());
+    request.unknown_tagged_fields.push(FAULTS_TAG, Bytes::new());
     let Response::DescribeLogDirs(response) = session.ask(request.into()).await? else {
         return None;
     };
     let fields = response.unknown_tagged_fields;
     let report = NodeReport::decode(fields.get(NodeReport::TAG)?)?;
-    Some((report, fields.get(ClusterFault::TAG).is_some()))
+    Some((report, fields.get(FAULTS_TAG).is_some()))
 }
 
 async fn retention(mut session: Session, topics: Vec<TopicName>) -> BTreeMap<TopicName, Retention> {

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{
-    BrokerId, DirectoryId, ErrorCode, Gather, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition,
+    BrokerId, DirectoryId, ErrorCode, Fault, Gather, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition,
 };
 
-use super::health::ClusterFault;
 use super::open_transactions::OpenTransaction;
 use crate::{Error, Node};
 
@@ -30,7 +29,7 @@ pub struct ClusterState {
     pub topic_ids: BTreeMap<TopicName, TopicId>,
     pub partitions: BTreeMap<TopicPartition, PartitionState>,
     /// The faults that brokers have found on their own disks.
-    pub reported_faults: Vec<ClusterFault>,
+    pub reported_faults: Vec<Fault>,
     /// The transactions that hold partitions back.
     pub open_transactions: Vec<OpenTransaction>,
     /// Whether all nodes are known to run Apache Kafka. A worker sets it.

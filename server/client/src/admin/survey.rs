@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use model::{BrokerId, ErrorCode, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, Fault, FaultCode, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
 use protocol::Response;
 use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use protocol::messages::describe_log_dirs_response::DescribeLogDirsResponse;
@@ -17,10 +17,10 @@ use tokio::task::JoinSet;
 
 use super::answer_of;
 use super::configs::ConfigResource;
-use super::health::{ClusterFault, FaultKind};
 use super::moves::moves_from;
 use super::plan::Move;
 use super::probe::{Session, Unanswered, Values, node_from, partition_from, values_from, values_request};
+use super::reported_faults::{FAULTS_TAG, decode_faults};
 use super::state::{
     BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumAccess, ReplicaLog, except,
 };
@@ -50,7 +50,7 @@ struct BrokerReport {
 
 impl BrokerReport {
     /// A node asks the others as its own user. One that refuses that user cannot report anything to it, not even this.
-    fn refusal_of(&self, asking: BrokerId) -> Option<ClusterFault> {
+    fn refusal_of(&self, asking: BrokerId) -> Option<Fault> {
         let (id, Some(Response::DescribeLogDirs(response))) = (self.id, &self.answer) else {
             return None;
         };
@@ -58,13 +58,10 @@ impl BrokerReport {
             return None;
         }
 
-        Some(ClusterFault {
-            kind: FaultKind::UnauthorizedNodes,
-            detail: format!("Broker {id} refuses the requests of broker {asking}."),
-            remedy: format!("Add the user of broker {asking} to super.users on broker {id}, and restart it."),
-            nodes: vec![id],
-            partitions: Vec::new(),
-        })
+        let detail = format!("Broker {id} refuses the requests of broker {asking}.");
+        let remedy = format!("Add the user of broker {asking} to super.users on broker {id}, and restart it.");
+
+        Some(Fault::of_cluster(FaultCode::UnauthorizedNodes, detail, remedy).caused_by(&[id]))
     }
 }
 
@@ -221,7 +218,7 @@ impl Client {
                     topics: None,
                     ..Default::default()
                 };
-                request.unknown_tagged_fields.push(ClusterFault::TAG, Bytes::new());
+                request.unknown_tagged_fields.push(FAULTS_TAG, Bytes::new());
                 let mut session = Session::new(&client, &context, route.clone());
                 let (settings, answer) = tokio::join!(
                     client.node_settings(&context, &route, id),
@@ -373,8 +370,8 @@ fn add_reports(state: &mut ClusterState, reports: Vec<BrokerReport>) {
         let (Some(Response::DescribeLogDirs(response)), Some(broker)) = (answer, state.brokers.get_mut(&id)) else {
             continue;
         };
-        let faults = response.unknown_tagged_fields.get(ClusterFault::TAG);
-        let faults = faults.and_then(|bytes| ClusterFault::decode(id, bytes));
+        let faults = response.unknown_tagged_fields.get(FAULTS_TAG);
+        let faults = faults.and_then(|bytes| decode_faults(id, bytes));
         state.reported_faults.extend(faults.unwrap_or_default());
         let described = response.results.iter().map(|row| LogDirectory {
             path: row.log_dir.to_string(),

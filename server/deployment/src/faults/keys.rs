@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Fault, incomplete};
+use model::{Fault, FaultCode};
+
+use super::incomplete;
 use crate::operation::JoinSpec;
 use crate::running::{ProcessorStatus, TaskStatus};
 use crate::tally::{Partitioner, TaskPartition};
@@ -40,7 +42,7 @@ impl ProcessorStatus {
         };
         let to_copy = Vec::from_iter(misplaced.iter().map(|side| inputs[*side])).join(" and ");
         Some(incomplete(
-            "split_keys",
+            FaultCode::SplitKeys,
             condition,
             format!(
                 "{detail} Each partition has its own state, so a key that is in several has partial results. The usual causes are added partitions, \
@@ -64,7 +66,7 @@ impl ProcessorStatus {
         is_disjoint.then(|| {
             let detail = "Both tables have records, but no key has been in both.".to_owned();
             let remedy = "Check that both topics write their keys alike, for example without quotes.";
-            incomplete("unmatched_records", "may find no partners", detail, remedy)
+            incomplete(FaultCode::UnmatchedRecords, "may find no partners", detail, remedy)
         })
     }
 

@@ -1,8 +1,8 @@
 //! Describes the [repeated results](crate::repeats) in a processor's topics.
 
-use model::TopicName;
+use model::{Fault, FaultCode, TopicName};
 
-use super::{Fault, incomplete};
+use super::incomplete;
 use crate::operation::EmitSpec;
 use crate::repeats::{Mixture, OutputHistory, Repeats};
 use crate::running::ProcessorStatus;
@@ -34,7 +34,7 @@ impl ProcessorStatus {
             "Give the processor a new topic instead of {topic}, or delete all records of {topic}. Then replay it."
         );
         Some(incomplete(
-            "repeated_output",
+            FaultCode::RepeatedOutput,
             "may have the results of two runs in its output",
             detail,
             &remedy,
@@ -68,7 +68,7 @@ impl ProcessorStatus {
              `--output-topic` and replace them."
         };
         Some(incomplete(
-            "repeated_after_crash",
+            FaultCode::RepeatedAfterCrash,
             "may have written some results twice",
             detail,
             remedy,
@@ -107,7 +107,7 @@ impl ProcessorStatus {
         };
         let remedy = "Replay the processor with a new `--output-topic`.";
         Some(incomplete(
-            "mixed_output",
+            FaultCode::MixedOutput,
             "has an output that does not match its settings",
             detail,
             remedy,
@@ -142,7 +142,7 @@ fn describe_input((input, repeats): (&TopicName, &Repeats), condition: &'static 
         "Pause {processor}, deploy it with new topics for {origin} and its other outputs, and replay it. Then replace each \
          processor downstream with one that has the new input and a new output."
     );
-    incomplete("repeated_input", condition, detail, &remedy)
+    incomplete(FaultCode::RepeatedInput, condition, detail, &remedy)
 }
 
 fn cause(repeats: &Repeats) -> String {

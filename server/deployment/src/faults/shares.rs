@@ -3,9 +3,9 @@
 //! A share that is no longer recent has still left wrong results, so it stays a fault for a day, under another code. Any other
 //! loss is a warning.
 
-use model::Timestamp;
+use model::{Fault, FaultCode, Timestamp};
 
-use super::{Allowance, Fault, incomplete, rounded_up};
+use super::{Allowance, incomplete, rounded_up};
 use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource};
 use crate::running::{ProcessorStatus, TaskStatus};
 use crate::tally::{HIGH_PERCENT, Loss, NEARLY_ALL_PERCENT, RECORDS_MIN, RecordCounts, Share};
@@ -37,7 +37,7 @@ enum Threshold {
 struct Rule {
     allowance: Allowance,
     threshold: Threshold,
-    code: &'static str,
+    code: FaultCode,
     condition: &'static str,
     /// Continues a sentence that begins with the share.
     what: String,
@@ -72,7 +72,12 @@ impl ProcessorStatus {
                 remedies.join(" ")
             );
             let condition = "has earlier results that are still wrong";
-            faults.push(incomplete("uncorrected_results", condition, details.join(" "), &remedy));
+            faults.push(incomplete(
+                FaultCode::UncorrectedResults,
+                condition,
+                details.join(" "),
+                &remedy,
+            ));
         }
         faults
     }
@@ -120,7 +125,12 @@ impl ProcessorStatus {
                 "A record that comes after the grace period begins a new session if the previous one has closed.{}",
                 self.disorder()
             );
-            incomplete("late_records", "may have split sessions", detail, self.late().remedy)
+            incomplete(
+                FaultCode::LateRecords,
+                "may have split sessions",
+                detail,
+                self.late().remedy,
+            )
         })
     }
 
@@ -131,7 +141,7 @@ impl ProcessorStatus {
                           record of a key in its output may be outdated.";
             let remedy = "Query the table, or read each key's record with the latest timestamp, as `--history` does. Do not compact \
                           the output.";
-            incomplete("misordered_records", "writes values out of time order", detail.to_owned(), remedy)
+            incomplete(FaultCode::MisorderedRecords, "writes values out of time order", detail.to_owned(), remedy)
         })
     }
 
@@ -173,7 +183,7 @@ impl ProcessorStatus {
     fn valueless(&self, share: &str) -> Option<Fault> {
         (self.operation().kind() != Kind::Transform && self.deployed.deployment.stage.is_none()).then(|| {
             incomplete(
-                "valueless_records",
+                FaultCode::ValuelessRecords,
                 "gets records without a value",
                 format!("{share} had a null value and were skipped."),
                 "Write the records with a value. An empty one is enough.",
@@ -207,7 +217,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::Rejected,
             threshold: Threshold::High,
-            code: "rejected_records",
+            code: FaultCode::RejectedRecords,
             condition: "has rejected records",
             what: format!("went to {}.{reason}", self.deployed.name.dead_letter_topic()),
             remedy: "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed \
@@ -230,7 +240,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::Late,
             threshold: Threshold::High,
-            code: "late_records",
+            code: FaultCode::LateRecords,
             condition: "gets records too late",
             what: format!(
                 "arrived after a grace period or the history had passed.{} {cause}",
@@ -272,7 +282,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::Unmatched,
             threshold,
-            code: "unmatched_records",
+            code: FaultCode::UnmatchedRecords,
             condition,
             what: match join {
                 Some(JoinSpec::StreamStream { .. }) => "of both streams found no partner.".to_owned(),
@@ -324,7 +334,7 @@ impl ProcessorStatus {
                 TimeSource::Record if goes_by_offset => Threshold::Never,
                 _ => Threshold::OnePercent,
             },
-            code: "misordered_records",
+            code: FaultCode::MisorderedRecords,
             condition: "gets records out of order",
             what: format!("{what}{}", self.disorder()),
             remedy,
@@ -348,7 +358,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::WithoutKey,
             threshold: Threshold::High,
-            code: "keyless_records",
+            code: FaultCode::KeylessRecords,
             condition: "gets records without a key",
             what,
             remedy,
@@ -361,7 +371,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::Rejected,
             threshold: Threshold::Any,
-            code: "rejected_results",
+            code: FaultCode::RejectedResults,
             condition: "has lost results",
             what: format!("gave a result that could not be computed or written, and went to {topic}."),
             remedy: "The dead letters give the reason. Remove it, then replay the processor.",

@@ -1,8 +1,8 @@
 //! Adapts the faults of a processor that belongs to a pipeline. It changes only through the pipeline's file.
 
-use model::Timestamp;
+use model::{Fault, FaultCode, Timestamp};
 
-use super::{Fault, QUIET_MS_MIN, incomplete, rounded_up};
+use super::{QUIET_MS_MIN, incomplete, rounded_up};
 use crate::running::{ProcessorStatus, TaskPhase};
 use crate::stage::{Order, Source, Stage};
 
@@ -56,7 +56,7 @@ impl ProcessorStatus {
                 laggard.partition, writer.input
             );
             let remedy = "Check the clock of its producer, and whether it gets only tombstones or rejected records.";
-            incomplete("clock_skew", "waits for one partition", detail, remedy)
+            incomplete(FaultCode::ClockSkew, "waits for one partition", detail, remedy)
         })
     }
 
@@ -73,7 +73,7 @@ impl ProcessorStatus {
 
     pub(super) fn adapted_to_pipeline(&self, fault: Fault) -> Fault {
         let pipeline = self.deployed.deployment.pipeline();
-        if let Some(pipeline) = pipeline.filter(|_| fault.code == "overdue_results") {
+        if let Some(pipeline) = pipeline.filter(|_| fault.code == FaultCode::OverdueResults) {
             let otherwise = match self.operation().idle_after_ms {
                 Some(_) => &fault.remedy,
                 None => {
@@ -96,38 +96,45 @@ impl ProcessorStatus {
 }
 
 /// `None` if the remedy for a processor fits.
-fn remedy(code: &str, pipeline: &str) -> Option<String> {
+fn remedy(code: FaultCode, pipeline: &str) -> Option<String> {
     let action = match code {
-        "processor_failed" => {
+        FaultCode::ProcessorFailed => {
             return Some(format!(
                 "Remove the cause, then run `millstream pipeline resume {pipeline}`. If its input or an internal topic was deleted, \
                  it needs `millstream pipeline replay {pipeline}`."
             ));
         }
-        "processor_retrying" => {
+        FaultCode::ProcessorRetrying => {
             let remedy =
                 "It continues by itself when the cause is gone. If one of its topics is missing, apply its file again.";
             return Some(remedy.to_owned());
         }
-        "processor_rejecting" | "rejected_records" | "rejected_results" | "keyless_records" => {
-            "Correct the step that the dead letters name, or the input."
-        }
-        "late_records" => {
+        FaultCode::ProcessorRejecting
+        | FaultCode::RejectedRecords
+        | FaultCode::RejectedResults
+        | FaultCode::KeylessRecords => "Correct the step that the dead letters name, or the input.",
+        FaultCode::LateRecords => {
             "Give the step a longer `grace`, `history` or `within`. Against a fast clock, lower `max_future` instead."
         }
-        "misordered_records" => "Check the producers' clocks, and the `time` of both sides.",
-        "unmatched_records" => {
+        FaultCode::MisorderedRecords => "Check the producers' clocks, and the `time` of both sides.",
+        FaultCode::UnmatchedRecords => {
             "Check that both sides have the same keys, and times that fit. A `lookup` step takes the latest value whatever its time."
         }
-        "split_keys" => "Add the step `key: key` before the step with state, so that the records are repartitioned.",
-        "unclear_time_unit" | "unused_time_field" => "Set `time` to an expression that gives the time of the event.",
-        "repeated_after_crash" => {
+        FaultCode::SplitKeys => {
+            "Add the step `key: key` before the step with state, so that the records are repartitioned."
+        }
+        FaultCode::UnclearTimeUnit | FaultCode::UnusedTimeField => {
+            "Set `time` to an expression that gives the time of the event."
+        }
+        FaultCode::RepeatedAfterCrash => {
             "If readers must count each record once, set `guarantee: exactly_once` and a new `to`."
         }
-        "repeated_output" | "mixed_output" | "mixed_state" => "Set `to` to a new topic.",
-        "repeated_input" => "Let the writer start over with a new output topic. Read that topic, and set a new `to`.",
-        "abandoned_input" => "Read the topic that has replaced it.",
-        "summed_updates" => "Read that processor's input instead, or results with `emit: final`.",
+        FaultCode::RepeatedOutput | FaultCode::MixedOutput | FaultCode::MixedState => "Set `to` to a new topic.",
+        FaultCode::RepeatedInput => {
+            "Let the writer start over with a new output topic. Read that topic, and set a new `to`."
+        }
+        FaultCode::AbandonedInput => "Read the topic that has replaced it.",
+        FaultCode::SummedUpdates => "Read that processor's input instead, or results with `emit: final`.",
         _ => return None,
     };
     Some(format!(

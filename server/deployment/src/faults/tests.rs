@@ -33,7 +33,7 @@ fn processor(partitions: i32, fields: &str) -> ProcessorStatus {
 
 fn codes(status: &ProcessorStatus, now_ms: i64) -> Vec<&'static str> {
     let faults = status.faults(Timestamp::from_millis(now_ms));
-    faults.iter().map(|it| it.code).collect()
+    faults.iter().map(|it| it.code.name()).collect()
 }
 
 /// Writes keys to one side, `shift` partitions away from where murmur2 puts them.
@@ -226,7 +226,7 @@ fn a_loss_that_is_no_fault_is_a_warning_unless_it_is_allowed() {
             panic!("{name}")
         };
         assert!(
-            warning.code == code && warning.detail.starts_with("1 of all 1000 records"),
+            warning.code.name() == code && warning.detail.starts_with("1 of all 1000 records"),
             "{warning:?}"
         );
         assert!(codes(&few, 0).is_empty() && warnings(&allowed, 0).is_empty(), "{name}");
@@ -414,7 +414,7 @@ fn stage(operation: &str) -> ProcessorStatus {
 
 fn warning_codes(status: &ProcessorStatus, now_ms: i64) -> Vec<&'static str> {
     let warnings = status.warnings(Timestamp::from_millis(now_ms));
-    warnings.iter().map(|it| it.code).collect()
+    warnings.iter().map(|it| it.code.name()).collect()
 }
 
 #[test]
@@ -498,7 +498,7 @@ fn waiting_results_name_the_command_and_the_time_that_is_left() {
         let warnings = status.warnings(Timestamp::from_millis(DAY_MS - 1));
         let remedy = &warnings
             .iter()
-            .find(|warning| warning.code == "overdue_results")
+            .find(|warning| warning.code.name() == "overdue_results")
             .unwrap()
             .remedy;
         assert!(
@@ -602,8 +602,14 @@ fn a_warning_about_clocks_names_the_topic_that_is_behind() {
 
 #[test]
 fn a_rekey_that_has_read_records_again_after_a_crash_warns_its_readers_too() {
-    let warnings =
-        |status: &ProcessorStatus| Vec::from_iter(status.warnings(Timestamp::from_millis(0)).iter().map(|it| it.code));
+    let warnings = |status: &ProcessorStatus| {
+        Vec::from_iter(
+            status
+                .warnings(Timestamp::from_millis(0))
+                .iter()
+                .map(|it| it.code.name()),
+        )
+    };
     for (fields, end, count) in [
         (r#""rekey":{"field":"a"}"#, 8, 1),
         (r#""rekey":{"field":"a"}"#, 7, 0),

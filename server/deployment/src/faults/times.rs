@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
-use super::{Fault, incomplete, rounded_up};
+use super::{incomplete, rounded_up};
 use crate::operation::{JoinSpec, TimeSource, WindowSpec};
 use crate::running::ProcessorStatus;
 use crate::tally::DAY_MS;
+use model::{Fault, FaultCode};
 use plugin::json_field::split_unit;
 
 /// Seconds that are read as milliseconds are below this.
@@ -47,7 +48,7 @@ impl ProcessorStatus {
             _ => return None,
         };
         Some(incomplete(
-            "unclear_time_unit",
+            FaultCode::UnclearTimeUnit,
             "may misread its event times",
             detail,
             &remedy,
@@ -72,7 +73,12 @@ impl ProcessorStatus {
             let detail = format!("Its event times are in {year}. They may have another unit, or be dates as digits.");
             let remedy =
                 "Correct the unit in `--time`, or write Unix times or RFC 3339 times. Then replay the processor.";
-            incomplete("unclear_time_unit", "may misread its event times", detail, remedy)
+            incomplete(
+                FaultCode::UnclearTimeUnit,
+                "may misread its event times",
+                detail,
+                remedy,
+            )
         })
     }
 
@@ -118,7 +124,7 @@ impl ProcessorStatus {
             "It has used the records' timestamps. A record of {input} has another time in its field {path:?}, {distance}."
         );
         Some(incomplete(
-            "unused_time_field",
+            FaultCode::UnusedTimeField,
             "may use the wrong event time",
             detail,
             &remedy,
@@ -138,7 +144,7 @@ impl ProcessorStatus {
         let remedy = "Correct that clock. The records that were written keep their wrong times, so a replay does not correct their \
                       results. A topic that is merely delivered later needs no correction.";
         Some(incomplete(
-            "clock_skew",
+            FaultCode::ClockSkew,
             "joins records whose clocks may differ",
             detail,
             remedy,

@@ -1,20 +1,24 @@
 //! Warns a processor of trouble in those that write its input.
 
-use model::Timestamp;
+use model::{Fault, FaultCode, Impact, Timestamp};
 
-use super::{Fault, Impact, held_ms, incomplete};
+use super::{held_ms, incomplete};
 use crate::operation::{EmitSpec, Kind};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use crate::stage::{Source, Writer};
 
 /// The warnings that say that results are wrong or missing, and that do not reach a reader in another way.
-const INHERITED_WARNINGS: [&str; 3] = ["mixed_output", "repeated_after_crash", "abandoned_input"];
+const INHERITED_WARNINGS: [FaultCode; 3] = [
+    FaultCode::MixedOutput,
+    FaultCode::RepeatedAfterCrash,
+    FaultCode::AbandonedInput,
+];
 
 impl ProcessorStatus {
     pub(super) fn upstream_fault(&self, now: Timestamp) -> Option<Fault> {
         let (source, fault) = self.upstream.iter().find_map(|source| {
             let mut faults = source.faults(now).into_iter();
-            let fault = faults.find(|it| it.impact != Impact::Delayed && it.code != "repeated_input");
+            let fault = faults.find(|fault| fault.impact != Impact::Delayed && fault.code != FaultCode::RepeatedInput);
             let warning = || {
                 source
                     .warnings(now)
@@ -26,7 +30,7 @@ impl ProcessorStatus {
         let detail = format!("Its input comes from processor {source}, which {}.", fault.condition);
         let remedy = format!("The status of {source} gives the remedy.");
         Some(incomplete(
-            "upstream_fault",
+            FaultCode::UpstreamFault,
             "may read wrong or incomplete results",
             detail,
             &remedy,
@@ -56,7 +60,7 @@ impl ProcessorStatus {
         let subject = deployed.deployment.pipeline().unwrap_or(name.as_str());
         let remedy = format!("Resume {subject}, or remove the cause that its status gives.");
         Some(incomplete(
-            "waits_for_upstream",
+            FaultCode::WaitsForUpstream,
             "waits for a processor upstream",
             detail,
             &remedy,
@@ -106,7 +110,7 @@ impl ProcessorStatus {
         );
         let remedy = format!("Read the input of {name} instead, or the output of a processor with `--emit final`.");
         Some(incomplete(
-            "summed_updates",
+            FaultCode::SummedUpdates,
             "aggregates updates as if they were events",
             detail,
             &remedy,
@@ -121,7 +125,7 @@ impl ProcessorStatus {
         let detail = format!("Processor {writer} wrote to {input}, and was deleted or now writes to another topic.");
         let remedy = "Replace this processor with one that reads the new topic and has a new output.";
         Some(incomplete(
-            "abandoned_input",
+            FaultCode::AbandonedInput,
             "reads a topic that no processor writes any more",
             detail,
             remedy,

@@ -258,12 +258,18 @@ fn a_stopped_stage_is_one_fault_whose_remedy_fits_a_pipeline() {
     task(&mut status, 0, 0).phase = TaskPhase::Stopped { reason };
     let source = status.stages[0].processor.clone();
     status.stages[1].processor.upstream.push(source);
-    assert_eq!(status.stages[1].processor.warnings(NOW)[0].code, "upstream_fault");
+    assert_eq!(
+        status.stages[1].processor.warnings(NOW)[0].code.name(),
+        "upstream_fault"
+    );
     assert!(status.warnings(NOW).is_empty());
     let [(Some(processor), fault)] = &status.faults(NOW)[..] else {
         panic!("{:?}", status.faults(NOW))
     };
-    assert_eq!((processor.as_str(), fault.code), ("p.source", "processor_failed"));
+    assert_eq!(
+        (processor.as_str(), fault.code.name()),
+        ("p.source", "processor_failed")
+    );
     assert!(fault.remedy.contains("millstream pipeline resume p"), "{fault:?}");
 }
 
@@ -280,7 +286,7 @@ fn an_unfinished_change_is_stored_and_is_the_only_fault() {
     Arc::make_mut(&mut status.record).unfinished = Some(Intent::Replay);
     let stored: StoredPipeline = decode_value(&encode_value(&*status.record)).unwrap();
     assert_eq!(stored, *status.record);
-    let codes = Vec::from_iter(status.faults(NOW).into_iter().map(|(_, fault)| fault.code));
+    let codes = Vec::from_iter(status.faults(NOW).into_iter().map(|(_, fault)| fault.code.name()));
     assert_eq!((codes, status.lag()), (vec!["unfinished_change"], None));
     assert!(status.steps().iter().all(|step| step.processor.is_none()));
 }
@@ -300,7 +306,11 @@ fn stages_are_listed_upstream_first() {
 #[test]
 fn a_task_that_cannot_start_makes_the_counts_incomplete() {
     let mut status = status();
-    let is_incomplete = |it: &PipelineStatus| it.warnings(NOW).iter().any(|it| it.1.code == "incomplete_counts");
+    let is_incomplete = |it: &PipelineStatus| {
+        it.warnings(NOW)
+            .iter()
+            .any(|it| it.1.code.name() == "incomplete_counts")
+    };
     progress(&mut status, 1, 0).closes_at_ms = Some(120);
     task(&mut status, 1, 0).phase = TaskPhase::BackingOff {
         reason: "no right".to_owned(),

@@ -76,7 +76,7 @@ pub(super) fn figures(plugins: &Plugins, coders: &Coders, broker: Option<BrokerI
         figures.extend(status.faults(now()).iter().map(|fault| {
             let help = "1 while a processor has the fault.";
             let figure = Figure::gauge("millstream_cluster_processor_fault", help, 1.0);
-            figure.with("processor", &processor).with("code", fault.code)
+            figure.with("processor", &processor).with("code", fault.code.name())
         }));
         // Each broker exports its own tasks, so that a sum over the cluster counts none twice.
         status.tasks.retain(|task| Some(task.broker) == broker);

@@ -9,11 +9,10 @@ use client::CallContext;
 use client::clock::now;
 use client::log_bounds::partitions_of;
 use deployment::Deployment;
-use deployment::faults::{Fault, Impact};
 use deployment::running::{self, TaskPhase, TaskStatus};
 use deployment::stage::Stage;
 use deployment::tally::RecordCounts;
-use model::{Gather, Offset};
+use model::{Fault, FaultCode, Gather, Impact, Offset};
 use monitor::transaction_documents::OpenTransaction;
 use serde::Serialize;
 use tokio::time::timeout;
@@ -120,7 +119,7 @@ pub(crate) struct ProcessorFault {
 impl ProcessorFault {
     fn show(fault: Fault) -> Self {
         ProcessorFault {
-            code: fault.code,
+            code: fault.code.name(),
             title: format!("The processor {}", fault.condition),
             detail: fault.detail,
             remedy: fault.remedy,
@@ -319,14 +318,18 @@ pub(super) async fn awaited_transaction(
     open.transactions.iter().find_map(|found| {
         let shown = OpenTransaction::from(found);
         let is_awaited = *positions.get(&found.partition)? >= found.first_offset;
-        (is_awaited && shown.age_ms.is_none_or(|it| it >= BRIEF_TRANSACTION_MS_MAX)).then(|| Fault {
-            code: "open_transaction",
-            impact: Impact::Delayed,
-            condition: "waits for an open transaction",
-            detail: format!("{}.", shown.holding_back(&found.partition)),
-            remedy:
-                "It continues when the transaction ends. Check the producer, or use `millstream transaction abort`."
-                    .to_owned(),
+        (is_awaited && shown.age_ms.is_none_or(|it| it >= BRIEF_TRANSACTION_MS_MAX)).then(|| {
+            let detail = format!("{}.", shown.holding_back(&found.partition));
+            let remedy =
+                "It continues when the transaction ends. Check the producer, or use `millstream transaction abort`.";
+
+            Fault::of_processor(
+                FaultCode::OpenTransaction,
+                Impact::Delayed,
+                "waits for an open transaction",
+                detail,
+                remedy,
+            )
         })
     })
 }

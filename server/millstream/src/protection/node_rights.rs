@@ -2,9 +2,8 @@
 
 use std::net::Ipv4Addr;
 
-use client::admin::{ClusterFault, FaultKind};
 use config::security::ClientAuth;
-use model::BrokerId;
+use model::{BrokerId, Fault, FaultCode};
 use network::Gate;
 use security::{CallContext, Operation, Principal, Resource};
 use tracing::warn;
@@ -23,23 +22,20 @@ impl Protection {
     }
 
     /// For a cluster with other nodes.
-    pub(crate) fn node_rights_fault(&self, broker: BrokerId) -> Option<ClusterFault> {
+    pub(crate) fn node_rights_fault(&self, broker: BrokerId) -> Option<Fault> {
         // ACLs grant nothing then, and that has its own fault.
         if self.has_outdated_acls() {
             return None;
         }
 
         let (listener, user) = self.users_without_node_rights().pop()?;
-        Some(ClusterFault {
-            kind: FaultKind::UnauthorizedNodes,
-            detail: format!(
-                "Broker {broker} logs in on listener {listener} as {user}, but itself refuses nodes with that user. It is not in \
-                 the broker's super.users, and lacks ClusterAction."
-            ),
-            remedy: format!("Add {user} to super.users on that broker, and restart it."),
-            nodes: vec![broker],
-            partitions: Vec::new(),
-        })
+        let detail = format!(
+            "Broker {broker} logs in on listener {listener} as {user}, but itself refuses nodes with that user. It is not in \
+             the broker's super.users, and lacks ClusterAction."
+        );
+        let remedy = format!("Add {user} to super.users on that broker, and restart it.");
+
+        Some(Fault::of_cluster(FaultCode::UnauthorizedNodes, detail, remedy).caused_by(&[broker]))
     }
 
     /// Always true if certificates name no users on the listener.

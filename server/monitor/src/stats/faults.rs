@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use client::admin::{ClusterFault, ClusterState, FaultKind};
-use deployment::faults::Impact;
+use client::admin::ClusterState;
 use deployment::running::ProcessorStatus;
-use model::{BrokerId, Timestamp, TopicName};
+use model::{BrokerId, FaultCode, Impact, Timestamp, TopicName};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -51,6 +50,16 @@ pub enum Severity {
     Recovering,
 }
 
+impl From<Impact> for Severity {
+    fn from(impact: Impact) -> Self {
+        match impact {
+            Impact::Stalled => Severity::Critical,
+            Impact::Degraded => Severity::Warning,
+            Impact::Delayed => Severity::Recovering,
+        }
+    }
+}
+
 /// The faults of the last sample, except that of groups. Their lag in time is completed after the sample.
 #[derive(Clone, Default)]
 pub struct Faults(Vec<Fault>);
@@ -82,7 +91,7 @@ impl Faults {
             .faults()
             .into_iter()
             // Those are added below, each with its own code.
-            .filter(|it| it.kind != FaultKind::Processor)
+            .filter(|it| it.code != FaultCode::ProcessorFault)
             .map(|it| of_cluster(it, state, brokers, now))
             .collect();
         faults.extend(processors.iter().flat_map(|it| of_processor(it, now)));
@@ -116,55 +125,55 @@ pub fn lagging_groups(groups: &Groups, now: i64) -> impl Iterator<Item = (&Strin
         .filter(move |(_, group)| group.current.is_behind() && is_used(group))
 }
 
-fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now: i64) -> Fault {
+fn of_cluster(fault: model::Fault, state: &ClusterState, brokers: &Brokers, now: i64) -> Fault {
     let has_just_started = |id: &BrokerId| {
         let started_at = brokers.by_id.get(&id.get()).and_then(|it| it.started_at);
         state.is_running(*id) && started_at.is_some_and(|time| now - time < CATCH_UP_MS_MAX)
     };
-    let severity = match fault.kind {
-        _ if fault.is_critical() => Severity::Critical,
-        FaultKind::UnderReplicated if fault.nodes.iter().all(has_just_started) => Severity::Recovering,
-        _ => Severity::Warning,
+    let severity = match fault.code {
+        FaultCode::UnderReplicatedPartitions if fault.nodes.iter().all(has_just_started) => Severity::Recovering,
+        _ => fault.impact.into(),
     };
     let subject = fault
         .nodes
         .first()
         .map_or(SubjectKind::Cluster.named(""), |id| SubjectKind::Broker.named(id));
     let (id, count) = (&subject.name, fault.partitions.len());
-    let title = match fault.kind {
-        FaultKind::WorkerDisconnected => "This worker runs no tasks".to_owned(),
-        FaultKind::NoQuorum => "The cluster has no active controller".to_owned(),
-        FaultKind::OfflinePartitions => counted(count, "offline partition"),
-        FaultKind::UnderMinInSync => format!("Too few in-sync replicas in {}", counted(count, "partition")),
-        FaultKind::UnderReplicated => counted(count, "under-replicated partition"),
-        FaultKind::HangingTransaction => format!("A hanging transaction blocks {}", counted(count, "partition")),
-        FaultKind::LongTransaction => format!("An open transaction holds back {}", counted(count, "partition")),
-        FaultKind::CorruptRecords => format!("Broker {id} has corrupt records in {}", counted(count, "partition")),
-        FaultKind::TruncatedRecords => format!("Broker {id} has set committed records aside"),
-        FaultKind::DuplicateAddress => "Several brokers advertise the same address".to_owned(),
-        FaultKind::Uncleanable => format!("Broker {id} cannot compact {}", counted(count, "partition")),
-        FaultKind::StrayPartitions => format!("Broker {id} keeps the files of {}", counted(count, "unknown partition")),
-        FaultKind::IgnoredRemoteStorage => {
+    let title = match fault.code {
+        FaultCode::WorkerDisconnected => "This worker runs no tasks".to_owned(),
+        FaultCode::NoQuorum => "The cluster has no active controller".to_owned(),
+        FaultCode::OfflinePartitions => counted(count, "offline partition"),
+        FaultCode::UnderMinIsrPartitions => format!("Too few in-sync replicas in {}", counted(count, "partition")),
+        FaultCode::UnderReplicatedPartitions => counted(count, "under-replicated partition"),
+        FaultCode::HangingTransaction => format!("A hanging transaction blocks {}", counted(count, "partition")),
+        FaultCode::LongTransaction => format!("An open transaction holds back {}", counted(count, "partition")),
+        FaultCode::CorruptRecords => format!("Broker {id} has corrupt records in {}", counted(count, "partition")),
+        FaultCode::TruncatedRecords => format!("Broker {id} has set committed records aside"),
+        FaultCode::DuplicateAddress => "Several brokers advertise the same address".to_owned(),
+        FaultCode::UncleanablePartitions => format!("Broker {id} cannot compact {}", counted(count, "partition")),
+        FaultCode::StrayPartitions => format!("Broker {id} keeps the files of {}", counted(count, "unknown partition")),
+        FaultCode::IgnoredRemoteStorage => {
             format!("Broker {id} ignores remote storage in {}", counted(count, "partition"))
         }
-        FaultKind::UnenforcedAcls if fault.nodes.is_empty() => {
+        FaultCode::UnenforcedAcls if fault.nodes.is_empty() => {
             "Some Kafka users can get around the workers' checks".to_owned()
         }
-        FaultKind::UnenforcedAcls => format!("Broker {id} ignores the cluster's ACLs"),
-        FaultKind::OutdatedAcls => format!("Broker {id} serves only super users"),
-        FaultKind::UnauthorizedNodes => format!("Broker {id} refuses the other nodes"),
-        FaultKind::StalledQueue => "A queue is stalled".to_owned(),
-        FaultKind::LostSchemas => "The schema registry has lost schemas".to_owned(),
-        FaultKind::Certificate => format!("Broker {id} needs a new certificate"),
-        FaultKind::UnenforcedValidator => format!("Validators can be bypassed in {}", counted(count, "partition")),
-        FaultKind::Processor => "A processor has a fault".to_owned(),
-        FaultKind::OfflineDirectory => format!("Broker {id} cannot write to a log directory"),
-        FaultKind::FullDisk => format!("A disk of broker {id} is full"),
-        FaultKind::FencedBroker => format!("Broker {id} is down"),
-        FaultKind::UnreachableBroker => format!("Broker {id} is unreachable"),
-        FaultKind::ReplacedVoter => format!("Controller {id} has lost its vote"),
-        FaultKind::LaggingVoter => format!("Controller {id} is behind"),
-        FaultKind::StandaloneConfiguration => format!("Controller {id} is configured to run alone"),
+        FaultCode::UnenforcedAcls => format!("Broker {id} ignores the cluster's ACLs"),
+        FaultCode::OutdatedAcls => format!("Broker {id} serves only super users"),
+        FaultCode::UnauthorizedNodes => format!("Broker {id} refuses the other nodes"),
+        FaultCode::StalledQueue => "A queue is stalled".to_owned(),
+        FaultCode::LostSchemas => "The schema registry has lost schemas".to_owned(),
+        FaultCode::Certificate => format!("Broker {id} needs a new certificate"),
+        FaultCode::UnenforcedValidator => format!("Validators can be bypassed in {}", counted(count, "partition")),
+        FaultCode::ProcessorFault => "A processor has a fault".to_owned(),
+        FaultCode::OfflineDirectory => format!("Broker {id} cannot write to a log directory"),
+        FaultCode::FullDisk => format!("A disk of broker {id} is full"),
+        FaultCode::FencedBroker => format!("Broker {id} is down"),
+        FaultCode::UnreachableBroker => format!("Broker {id} is unreachable"),
+        FaultCode::ReplacedVoter => format!("Controller {id} has lost its vote"),
+        FaultCode::LaggingVoter => format!("Controller {id} is behind"),
+        FaultCode::StandaloneConfiguration => format!("Controller {id} is configured to run alone"),
+        _ => fault.detail.clone(),
     };
     let partitions = fault
         .partitions
@@ -173,7 +182,7 @@ fn of_cluster(fault: ClusterFault, state: &ClusterState, brokers: &Brokers, now:
         .map(ToString::to_string)
         .collect();
     Fault {
-        code: fault.kind.code(),
+        code: fault.code.name(),
         severity,
         title,
         detail: fault.detail,
@@ -199,7 +208,7 @@ fn of_disk(id: BrokerId, disk: &Disk, state: &ClusterState, now: i64) -> Option<
         detail += &format!(" The broker's largest topic is {topic} with {}.", size(bytes));
     }
     Some(Fault {
-        code: "disk_filling",
+        code: FaultCode::DiskFilling.name(),
         severity: Severity::Warning,
         title: format!("A disk of broker {id} will be full in about {}", duration(left_ms)),
         detail,
@@ -213,12 +222,8 @@ fn of_processor(status: &ProcessorStatus, now: i64) -> impl Iterator<Item = Faul
     let name = &status.deployed.name;
     let faults = status.faults(Timestamp::from_millis(now)).into_iter();
     faults.map(move |fault| Fault {
-        code: fault.code,
-        severity: match fault.impact {
-            Impact::Stalled => Severity::Critical,
-            Impact::Incomplete => Severity::Warning,
-            Impact::Delayed => Severity::Recovering,
-        },
+        code: fault.code.name(),
+        severity: fault.impact.into(),
         title: format!("Processor {name} {}", fault.condition),
         detail: fault.detail,
         remedy: fault.remedy,
@@ -238,7 +243,7 @@ fn of_skipping_groups(groups: &Groups) -> Option<Fault> {
     let others = Vec::from_iter(skipping.map(|(name, _)| name.as_str()));
     let also = also_holds_for(&others);
     Some(Fault {
-        code: "group_beyond_end",
+        code: FaultCode::GroupBeyondEnd.name(),
         severity: Severity::Warning,
         title: match others.len() {
             0 => format!("Group {name} may skip new records"),
@@ -266,7 +271,7 @@ fn of_overtaken_groups(groups: &Groups, now: i64) -> Option<Fault> {
     let (name, partition) = overtaken.next()?;
     let also = also_holds_for(&Vec::from_iter(overtaken.map(|(name, _)| name.as_str())));
     Some(Fault {
-        code: "group_missed_records",
+        code: FaultCode::GroupMissedRecords.name(),
         severity: Severity::Warning,
         title: format!("Group {name} has missed records"),
         detail: format!(
@@ -287,7 +292,7 @@ fn of_overtaken_queues(groups: &Groups, now: i64) -> Option<Fault> {
     let (name, partition) = overtaken.next()?;
     let also = also_holds_for(&Vec::from_iter(overtaken.map(|(name, _)| name.as_str())));
     Some(Fault {
-        code: "queue_missed_records",
+        code: FaultCode::QueueMissedRecords.name(),
         severity: Severity::Warning,
         title: format!("Queue {name} has missed records"),
         detail: format!(
@@ -349,7 +354,7 @@ fn of_groups(groups: &Groups, now: i64) -> Option<Fault> {
         _ => ("It has a backlog that has not begun to shrink.".to_owned(), speed_up),
     };
     Some(Fault {
-        code: "groups_behind",
+        code: FaultCode::GroupsBehind.name(),
         severity: current
             .catch_up_ms()
             .map_or(Severity::Warning, |_| Severity::Recovering),
@@ -394,7 +399,7 @@ fn of_queues(groups: &Groups, now: i64) -> Option<Fault> {
     };
     let time = duration(queue.lag_ms?);
     Some(Fault {
-        code: "queues_behind",
+        code: FaultCode::QueuesBehind.name(),
         severity,
         title: match behind.count() {
             1 => format!("Queue {name} is {time} behind"),

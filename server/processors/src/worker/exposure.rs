@@ -3,8 +3,8 @@
 //! Kafka does not reserve the workers' topics and group. A user who writes to them can forge the owner of a processor. One who reads
 //! them sees secrets, or can join the workers.
 
-use client::admin::{ClusterFault, FaultKind};
 use client::{CallContext, Client};
+use model::{Fault, FaultCode};
 use security::Operation::{Read, Write};
 use security::{Accounts, Principal, Resource};
 
@@ -13,7 +13,7 @@ use super::group::GROUP;
 
 const NAMES_SHOWN_MAX: usize = 5;
 
-pub(super) fn fault(client: &Client, accounts: &Accounts) -> Option<ClusterFault> {
+pub(super) fn fault(client: &Client, accounts: &Accounts) -> Option<Fault> {
     let own = Principal::user(&client.connector().login()?.user);
     let on_topics = INTERNAL_TOPICS
         .iter()
@@ -31,16 +31,13 @@ pub(super) fn fault(client: &Client, accounts: &Accounts) -> Option<ClusterFault
     let (first, more) = (users.first()?.clone(), users.len().saturating_sub(NAMES_SHOWN_MAX));
     users.truncate(NAMES_SHOWN_MAX);
     users.extend((more > 0).then(|| format!("{more} more")));
-    Some(ClusterFault {
-        kind: FaultKind::UnenforcedAcls,
-        detail: format!(
-            "Kafka lets {} use the workers' own topics or group, and so act with the rights of any user.",
-            users.join(", ")
-        ),
-        remedy: format!(
-            "Narrow their ACLs, or deny {first} and each of the others all operations on the topics __millstream_* and the group {GROUP}."
-        ),
-        nodes: Vec::new(),
-        partitions: Vec::new(),
-    })
+    let detail = format!(
+        "Kafka lets {} use the workers' own topics or group, and so act with the rights of any user.",
+        users.join(", ")
+    );
+    let remedy = format!(
+        "Narrow their ACLs, or deny {first} and each of the others all operations on the topics __millstream_* and the group {GROUP}."
+    );
+
+    Some(Fault::of_cluster(FaultCode::UnenforcedAcls, detail, remedy))
 }

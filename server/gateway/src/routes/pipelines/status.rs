@@ -175,7 +175,7 @@ pub(crate) struct PipelineProcessor {
 impl PipelineFault {
     fn show((processor, fault): Finding<'_>) -> Self {
         PipelineFault {
-            code: fault.code,
+            code: fault.code.name(),
             title: format!("The pipeline {}", fault.condition),
             detail: fault.detail,
             remedy: fault.remedy,
