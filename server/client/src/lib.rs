@@ -5,11 +5,13 @@
 //! acts as the principal of its [`CallContext`].
 
 pub mod admin;
+mod back_off;
 pub mod call;
 pub mod clock;
 pub mod conditional;
 mod error;
 pub mod fetcher;
+pub mod follower;
 pub mod group_member;
 pub mod http;
 pub mod log_bounds;
@@ -22,6 +24,7 @@ mod topic_rows;
 #[cfg(test)]
 mod fake_node;
 
+pub use back_off::BackOff;
 pub use call::{Client, Options, Target};
 pub use error::Error;
 pub use fetcher::{CaughtUp, Chunk, FetchLimits, Fetched, Isolation, MarkerScan, OutOfRange, Start, Tail, TailOptions};

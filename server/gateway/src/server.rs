@@ -186,7 +186,7 @@ impl Server {
             let following = authenticator.tokens.open(tokens::Node {
                 client: gateway.client.clone(),
                 producer: gateway.producer.clone(),
-                plugins: gateway.plugins.clone(),
+                topics: gateway.plugins.known_topics(),
             });
             let mut stop = self.stop.clone();
             self.tasks.spawn(async move {

@@ -4,14 +4,13 @@
 use std::sync::Arc;
 
 use client::admin::Move;
-use client::{CallContext, Client};
+use client::{BackOff, CallContext, Client};
 use deployment::placement::{Layout, PartitionLayout, Placement};
 use deployment::running::Deployed;
 use model::BrokerId;
 use model::causes::describe;
 use tracing::{info, warn};
 
-use crate::back_off::BackOff;
 use crate::deployments::Deployments;
 
 /// Runs until the node stops.
@@ -38,7 +37,7 @@ pub(crate) async fn grow(
             }
         }
         if has_failed {
-            tokio::time::sleep(back_off.next()).await;
+            tokio::time::sleep(back_off.next_wait()).await;
             continue;
         }
         back_off.reset();

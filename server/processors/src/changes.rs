@@ -253,7 +253,8 @@ impl Plugins {
     /// Waits until this node has loaded all deployments. Before that, deployments would appear missing and records would
     /// bypass their topic's plugins. Requests that have records share their lookups, and wait only for the modules that they call.
     pub async fn catch_up(&self, has_records: bool) -> Result<(), Error> {
-        let is_ready = || self.is_caught_up() || (has_records && self.has_read(&[DEPLOYMENTS_TOPIC]));
+        let is_ready =
+            || self.is_caught_up() || (has_records && self.has_read(DEPLOYMENTS_TOPIC, &self.deployments.progress));
         if self.await_progress(CATCH_UP_WAIT_MAX, is_ready).await {
             let current = follow_other_nodes(self, has_records);
             return match has_records {

@@ -4,10 +4,11 @@
 //! deleted.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use client::follower::{Follower, Progress};
 use deployment::closing::{ClosingProgress, ClosingRequest, ClosingSurvey};
 use deployment::dead_letter::RedriveProgress;
 use deployment::pipeline::{DeployedPipeline, PipelineName, REPARTITION_SUFFIX, StoredPipeline};
@@ -26,7 +27,6 @@ use registry::Registry;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::follower::Follower;
 use crate::modules::Modules;
 use crate::reports::Reports;
 use crate::tasks::TaskBoard;
@@ -66,7 +66,7 @@ pub(crate) struct Deployments {
     state: RwLock<State>,
     /// The state is complete and has no validator. Produce requests read this instead of taking the lock.
     has_no_validators: AtomicBool,
-    followed: AtomicI64,
+    pub(crate) progress: Progress,
     /// Counts the changes.
     generation: watch::Sender<u64>,
     /// The last generation whose tasks were awaited.
@@ -88,7 +88,7 @@ impl Deployments {
         Deployments {
             state: RwLock::default(),
             has_no_validators: AtomicBool::new(false),
-            followed: AtomicI64::new(0),
+            progress: Progress::default(),
             generation: watch::Sender::new(0),
             settled: AtomicU64::new(0),
             placement,
@@ -97,10 +97,6 @@ impl Deployments {
             board,
             reports,
         }
-    }
-
-    pub(crate) fn followed_to(&self) -> Offset {
-        Offset::new(self.followed.load(Ordering::Acquire))
     }
 
     /// Subscribes to changes of the deployments.
@@ -321,6 +317,10 @@ impl State {
 }
 
 impl Follower for Deployments {
+    fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
     fn reset(&self) {
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         // Without the topic nothing is deployed, so the empty state is complete.
@@ -331,6 +331,13 @@ impl Follower for Deployments {
         self.has_no_validators.store(true, Ordering::Release);
         drop(state);
         self.generation.send_modify(|generation| *generation += 1);
+    }
+
+    /// A deployment names topics that were created just before it.
+    async fn prepare(&self, records: &[Record]) {
+        if records.iter().any(|record| record.key.as_deref() != Some(LOCK_KEY)) {
+            self.placement.refresh().await;
+        }
     }
 
     fn take(&self, mut records: Vec<Record>, at_end: bool) {
@@ -369,7 +376,7 @@ impl Follower for Deployments {
             let layout = self.placement.layout();
             for processor in &processors {
                 let Processor { deployed, offset, .. } = processor;
-                if *offset < self.followed_to() {
+                if *offset < self.progress.next() {
                     continue;
                 }
                 if is_worker {
@@ -389,9 +396,5 @@ impl Follower for Deployments {
         if tokio::time::timeout(wait, settled).await.is_err() {
             info!("some tasks are slow to start");
         }
-    }
-
-    fn followed(&self, next: Offset) {
-        self.followed.store(next.get(), Ordering::Release);
     }
 }

@@ -10,7 +10,6 @@
 //! All state comes from these topics, and nothing else changes it. Until the topics exist, the only cost is a few idle
 //! futures.
 
-mod back_off;
 pub mod binding_trials;
 mod changelog_replicas;
 mod changes;
@@ -21,9 +20,9 @@ mod counter;
 pub mod dead_letters;
 mod deployments;
 mod error;
-mod follower;
 mod health;
 mod incoming;
+mod layout_watch;
 mod modules;
 mod owner;
 mod pipelines;
@@ -48,7 +47,6 @@ pub use changes::{
 };
 pub use committer::{Committer, Committing};
 pub use error::{Error, Refusal, blocking};
-pub use follower::Follower;
 pub use plugins::Plugins;
 pub use previews::PipelineDraft;
 pub use runtime::{Runtime, RuntimeParts};

@@ -6,19 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 
+use client::follower::{Follower, Progress};
 use deployment::records::{ModuleRecord, PLUGINS_TOPIC, PluginsKey, RecordError, decode_value};
 use deployment::running::DeploymentError;
-use model::Offset;
 use model::record_batch::Record;
 use plugin::{Digest, Host, Module, ModuleError, ModuleInfo};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::follower::Follower;
 use crate::incoming::{AssemblyError, Incoming, has_digest, ignore_not_found};
 
 const ENDING: &str = "wasm";
@@ -28,7 +26,7 @@ pub(crate) struct Modules {
     host: Arc<dyn Host>,
     known: RwLock<BTreeMap<Digest, Known>>,
     reading: Mutex<Reading>,
-    followed: AtomicI64,
+    pub(crate) progress: Progress,
     /// Notified when modules are added or removed.
     changes: watch::Sender<()>,
 }
@@ -67,13 +65,9 @@ impl Modules {
                 tidied: false,
             }),
             folder,
-            followed: AtomicI64::new(0),
+            progress: Progress::default(),
             changes: watch::Sender::new(()),
         }
-    }
-
-    pub(crate) fn followed_to(&self) -> Offset {
-        Offset::new(self.followed.load(Ordering::Acquire))
     }
 
     /// Subscribes to additions and removals of modules.
@@ -247,6 +241,10 @@ impl Modules {
 }
 
 impl Follower for Modules {
+    fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
     fn reset(&self) {
         let mut reading = self.reading();
         reading.checked.clear();
@@ -274,15 +272,12 @@ impl Follower for Modules {
         drop(reading);
         self.changes.send_replace(());
     }
-
-    fn followed(&self, next: Offset) {
-        self.followed.store(next.get(), Ordering::Release);
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use model::Offset;
     use deployment::records::encode_value;
 
     use super::*;

@@ -1,9 +1,9 @@
 //! The cluster's modules, processors and topic plugins, as this node knows them. [`crate::changes`] has the methods that change them.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use client::follower::{KnownTopics, Progress};
 use client::{CallContext, Client, Producer};
 use deployment::placement::Placement;
 use deployment::records::{DEPLOYMENTS_TOPIC, Deployment, PLUGINS_TOPIC, ProcessorName, TopicPlugins, is_same_topic};
@@ -18,11 +18,12 @@ use plugin::state::{QueryError, StatePage, StateQuery};
 use plugin::{Digest, Host, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
 use registry::{Inquirer, NodeCatalog};
 use streams::Plugin;
-use tokio::sync::{Mutex, OwnedMutexGuard, watch};
+use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::check::{self, instance_settings};
 use crate::deployments::Deployments;
 use crate::error::{Error, blocking};
+use crate::layout_watch::known_topics;
 use crate::modules::Modules;
 use crate::recent_lookup::RecentLookup;
 use crate::reports::Reports;
@@ -37,9 +38,6 @@ pub struct Plugins {
     pub(crate) producer: Producer,
     pub(crate) placement: Arc<dyn Placement>,
     pub(crate) host: Arc<dyn Host>,
-    /// The followed topics, and whether each has been read to its end.
-    pub(crate) reached: [(&'static str, Arc<AtomicBool>); 2],
-    pub(crate) progress: watch::Sender<()>,
     pub(crate) modules: Arc<Modules>,
     pub(crate) deployments: Arc<Deployments>,
     pub(crate) board: Arc<TaskBoard>,
@@ -62,25 +60,33 @@ impl Plugins {
 
     /// Whether modules and deployments have been read to the end since startup. Until then some may seem to be missing.
     pub fn is_caught_up(&self) -> bool {
-        self.has_read(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC])
+        self.has_read(PLUGINS_TOPIC, &self.modules.progress)
+            && self.has_read(DEPLOYMENTS_TOPIC, &self.deployments.progress)
     }
 
-    pub(crate) fn has_read(&self, wanted: &[&str]) -> bool {
-        let mut topics = self.reached.iter().filter(|(topic, _)| wanted.contains(topic));
-        topics.all(|(topic, reached)| reached.load(Ordering::Acquire) || self.placement.layout().topic(topic).is_none())
+    pub(crate) fn has_read(&self, topic: &str, progress: &Progress) -> bool {
+        progress.has_reached_end() || self.placement.layout().topic(topic).is_none()
+    }
+
+    /// For the followers of other internal topics.
+    pub fn known_topics(&self) -> Arc<dyn KnownTopics> {
+        known_topics(self.placement.clone())
     }
 
     /// Waits up to `wait_max` until `is_reached`, a condition on how far modules and deployments have been read.
     pub(crate) async fn await_progress(&self, wait_max: Duration, is_reached: impl Fn() -> bool) -> bool {
         let waiting = async {
             loop {
+                let mut modules = self.modules.progress.changes();
+                let mut deployments = self.deployments.progress.changes();
                 // A topic that was deleted counts as caught up.
-                let (mut progress, change) = (self.progress.subscribe(), self.placement.next_change());
+                let change = self.placement.next_change();
                 if is_reached() {
                     break;
                 }
                 tokio::select! {
-                    _ = progress.changed() => {}
+                    _ = modules.changed() => {}
+                    _ = deployments.changed() => {}
                     () = change => {}
                 }
             }

@@ -15,7 +15,7 @@ use model::{ErrorCode, Offset, PartitionIndex, TopicName};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use crate::follower::await_layout;
+use crate::layout_watch::await_layout;
 use crate::reports::Reports;
 use crate::tasks::TaskBoard;
 use crate::topic_limits;
@@ -71,8 +71,7 @@ impl Reporter {
         for outcome in producer.send(&topic, records).await? {
             last = outcome?.offset;
         }
-        let mut followed = self.reports.followed.subscribe();
-        timeout(FOLLOW_WAIT_MAX, followed.wait_for(|next| *next > last)).await??;
+        timeout(FOLLOW_WAIT_MAX, self.reports.progress.catch_up(last.plus(1))).await?;
         Ok(())
     }
 

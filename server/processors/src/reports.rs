@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use client::follower::{Follower, Progress};
 use deployment::ProcessorName;
 use deployment::placement::{Layout, PartitionLayout, Placement};
 use deployment::report::{ReportKey, TASKS_TOPIC, TaskReport};
@@ -14,7 +15,6 @@ use model::{BrokerId, Offset, PartitionIndex};
 use tokio::sync::watch;
 
 use crate::deployments::Processor;
-use crate::follower::Follower;
 
 pub(crate) type ReportsByTask = BTreeMap<ReportKey, TaskReport>;
 
@@ -22,7 +22,7 @@ pub(crate) type ReportsByTask = BTreeMap<ReportKey, TaskReport>;
 #[derive(Default)]
 pub(crate) struct Reports {
     pub(crate) known: watch::Sender<ReportsByTask>,
-    pub(crate) followed: watch::Sender<Offset>,
+    pub(crate) progress: Progress,
 }
 
 impl Reports {
@@ -160,6 +160,10 @@ fn last<'a>(known: &'a ReportsByTask, name: &ProcessorName, index: PartitionInde
 }
 
 impl Follower for Reports {
+    fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
     fn reset(&self) {
         self.known.send_modify(ReportsByTask::clear);
     }
@@ -176,9 +180,5 @@ impl Follower for Reports {
                 };
             }
         });
-    }
-
-    fn followed(&self, next: Offset) {
-        self.followed.send_replace(next);
     }
 }

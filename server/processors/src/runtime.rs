@@ -2,23 +2,22 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use client::follower::{Source, follow};
 use client::{CallContext, Client, Producer, ProducerOptions};
 use deployment::placement::Placement;
 use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use deployment::report::TASKS_TOPIC;
 use plugin::Host;
 use registry::{Registry, Remote};
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::changelog_replicas;
 use crate::changes::store_new_topic_ids;
 use crate::committer::Committer;
 use crate::deployments::Deployments;
-use crate::follower::{Source, follow};
+use crate::layout_watch::known_topics;
 use crate::modules::Modules;
 use crate::plugins::Plugins;
 use crate::reporter::Reporter;
@@ -82,21 +81,17 @@ impl Runtime {
             reports.clone(),
         ));
         let stores = Stores::new(data_directory.join(STORES_FOLDER), StoresSettings::default());
-        let reached = [PLUGINS_TOPIC, DEPLOYMENTS_TOPIC].map(|topic| (topic, Arc::new(AtomicBool::new(false))));
-        let progress = watch::Sender::new(());
-        let source = |(topic, reached)| Source {
-            placement: placement.clone(),
+
+        let source = |topic| Source {
             client: client.clone(),
-            context: context.clone(),
+            topics: known_topics(placement.clone()),
             topic,
-            reached,
-            progress: progress.clone(),
         };
-        let [of_modules, of_deployments] = reached.clone().map(source);
         let mut followers = JoinSet::new();
-        followers.spawn(follow(of_modules, modules.clone()));
-        followers.spawn(follow(of_deployments, deployments.clone()));
-        followers.spawn(follow(source((TASKS_TOPIC, Arc::default())), reports.clone()));
+        followers.spawn(follow(source(PLUGINS_TOPIC), modules.clone()));
+        followers.spawn(follow(source(DEPLOYMENTS_TOPIC), deployments.clone()));
+        followers.spawn(follow(source(TASKS_TOPIC), reports.clone()));
+
         let reporter = Reporter {
             placement: placement.clone(),
             client: client.clone(),
@@ -109,10 +104,7 @@ impl Runtime {
         // Beside a worker, Kafka's operator decides about the replicas, and the schemas belong to that cluster's registry.
         if !placement.is_worker() {
             followers.spawn(growing);
-            followers.spawn(follow(
-                source((schemas::store::TOPIC, Arc::default())),
-                registry.clone(),
-            ));
+            followers.spawn(follow(source(schemas::store::TOPIC), registry.clone()));
         }
         let plugins = Arc::new(Plugins {
             producer: Producer::new(client.clone(), context.clone(), ProducerOptions::default()),
@@ -120,8 +112,6 @@ impl Runtime {
             client,
             placement,
             host,
-            reached,
-            progress,
             changes: Arc::default(),
             detached: Arc::default(),
             parsing: Arc::default(),

@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::follower::await_layout;
+use crate::layout_watch::await_layout;
 use crate::plugins::Plugins;
 use crate::runtime::{Runtime, RuntimeParts};
 use group::Group;

@@ -58,7 +58,7 @@ impl LedgerFile {
 
 impl Registry {
     /// The store has all records of the topic. It may block.
-    pub fn note_end(&self, reading: Reading) {
+    pub(crate) fn note_end(&self, reading: Reading) {
         let store = self.store();
         self.ledger.current().update(&store, reading);
         drop(store);

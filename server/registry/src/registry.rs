@@ -1,19 +1,21 @@
 //! Keeps the subjects in memory, and tells when they are current.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
+use client::follower::{Follower, Progress};
 use client::{CallContext, Client, Isolation, Start};
 use model::causes::describe;
 use model::record_batch::Record;
-use model::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use schemas::SchemaKey;
-use schemas::store::{Code, Error, Store, TOPIC, Which};
+use schemas::store::{Code, Error, Reading, Store, TOPIC, Which};
 use security::Authorizer;
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
 use crate::ledger_file::LedgerFile;
@@ -43,23 +45,13 @@ pub struct Registry {
     /// For the inquiries of modules, which run on other threads.
     pub(crate) runtime: Handle,
     store: RwLock<Store>,
-    followed: watch::Sender<Followed>,
+    pub(crate) progress: Progress,
     /// Work that reads the store for long holds it, and so does a change of the store. A quick reader then never queues behind a change
     /// that waits for such work.
     turn: Arc<Mutex<()>>,
     /// Held during a write.
     pub(crate) permission: Mutex<Option<Permission>>,
     pub(crate) ledger: LedgerFile,
-}
-
-#[derive(Default)]
-struct Followed {
-    /// The store has all records below it.
-    next: Offset,
-    /// Before the end of the topic was first reached, an id may still have a schema that was removed later.
-    has_reached_end: bool,
-    /// Why the last fetch has failed.
-    failure: Option<String>,
 }
 
 impl Registry {
@@ -73,44 +65,11 @@ impl Registry {
             asked: std::sync::Mutex::default(),
             runtime: Handle::current(),
             store: RwLock::new(store),
-            followed: watch::Sender::default(),
+            progress: Progress::default(),
             turn: Arc::default(),
             permission: Mutex::default(),
             ledger,
         })
-    }
-
-    /// Applies records in log order. It may block.
-    pub fn apply(&self, records: &[Record], is_at_end: bool) {
-        if !records.is_empty() {
-            self.update(|store| {
-                for record in records {
-                    store.apply(
-                        record.key.as_deref(),
-                        record.value.as_deref(),
-                        record.timestamp.millis(),
-                    );
-                }
-            });
-        }
-        self.followed.send_modify(|it| it.has_reached_end |= is_at_end);
-    }
-
-    /// All records below `next` have been applied.
-    pub fn note_followed(&self, next: Offset) {
-        self.followed.send_modify(|it| (it.next, it.failure) = (next, None));
-    }
-
-    pub fn note_failure(&self, cause: String) {
-        self.followed.send_modify(|it| it.failure = Some(cause));
-    }
-
-    /// The topic is read again from its beginning.
-    pub fn reset(&self) {
-        self.followed.send_replace(Followed::default());
-        // This runs on an async thread, which must not wait for a turn. It is rare enough to delay quick readers.
-        self.store.write().unwrap_or_else(PoisonError::into_inner).reset();
-        self.ledger.current().note_reset();
     }
 
     fn update(&self, change: impl FnOnce(&mut Store)) {
@@ -129,7 +88,7 @@ impl Registry {
     }
 
     pub(crate) fn has_read_records(&self) -> bool {
-        self.followed.borrow().next > Offset::ZERO
+        self.progress.next() > Offset::ZERO
     }
 
     pub(crate) fn authorizer(&self) -> &Authorizer {
@@ -138,7 +97,7 @@ impl Registry {
 
     /// The store as it is. What it has is right, but it may lack the latest changes. `None` during the first reading of the topic.
     pub fn known(&self) -> Option<RwLockReadGuard<'_, Store>> {
-        let is_right = self.remote.is_some() || self.followed.borrow().has_reached_end;
+        let is_right = self.remote.is_some() || self.progress.has_reached_end();
         is_right.then(|| self.store())
     }
 
@@ -213,7 +172,7 @@ impl Registry {
         let (turn, registry) = (self.turn.clone().lock_owned().await, self.clone());
         let worked = tokio::task::spawn_blocking(move || {
             let (_turn, store) = (turn, registry.store());
-            let next = registry.followed.borrow().next;
+            let next = registry.progress.next();
             work(&store).map(|found| (found, next))
         });
         worked
@@ -231,24 +190,20 @@ impl Registry {
             }));
         }
         let waiting = async {
-            self.await_followed(self.end().await?).await;
+            self.progress.catch_up(self.end().await?).await;
             Ok(())
         };
         let cause = match timeout(CATCH_UP_WAIT_MAX, Box::pin(waiting)).await {
             Ok(Ok::<_, client::Error>(())) => return Ok(()),
             Ok(Err(error)) => describe(&error),
             Err(_) => self
-                .followed
-                .borrow()
+                .progress
+                .position()
                 .failure
                 .clone()
                 .unwrap_or_else(|| "its leader does not answer, or this broker is still reading it".to_owned()),
         };
         Err(Code::Timeout.because(format!("the schema registry cannot read topic {TOPIC}: {cause}")))
-    }
-
-    pub(crate) async fn await_followed(&self, end: Offset) {
-        drop(self.followed.subscribe().wait_for(|it| it.next >= end).await);
     }
 
     async fn end(&self) -> Result<Offset, client::Error> {
@@ -278,6 +233,42 @@ impl Registry {
     pub fn counts(&self) -> (usize, u64) {
         let store = self.store();
         (store.version_count(), store.skipped())
+    }
+}
+
+impl Follower for Registry {
+    fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    fn reset(&self) {
+        // This runs on an async thread, which must not wait for a turn. It is rare enough to delay quick readers.
+        self.store.write().unwrap_or_else(PoisonError::into_inner).reset();
+        self.ledger.current().note_reset();
+    }
+
+    fn take(&self, records: Vec<Record>, _at_end: bool) {
+        if records.is_empty() {
+            return;
+        }
+
+        self.update(|store| {
+            for record in records {
+                store.apply(
+                    record.key.as_deref(),
+                    record.value.as_deref(),
+                    record.timestamp.millis(),
+                );
+            }
+        });
+    }
+
+    fn reached_end(&self, topic: TopicId, offsets: Range<Offset>) {
+        self.note_end(Reading {
+            topic_id: topic.to_string(),
+            start_offset: offsets.start.get(),
+            end_offset: offsets.end.get(),
+        });
     }
 }
 

@@ -119,7 +119,7 @@ impl Registry {
         };
         let appended = self.client.append_at(&context, &batch).await.map_err(failed)?;
         if appended == Append::Committed {
-            self.await_followed(offset.plus(records.len() as i64)).await;
+            self.progress.catch_up(offset.plus(records.len() as i64)).await;
         }
         Ok(appended)
     }

@@ -12,16 +12,16 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use client::clock::{monotonic, now};
+use client::follower::{Follower, KnownTopics, Position, Progress, Source, follow};
 use client::{CallContext, Client, ProduceRecord, Producer};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Secret, TopicName};
 use network::lease::await_renewal;
-use processors::{Follower, Plugins};
 use security::tokens::{Ended, Kind, Stored, TOKENS_MAX, TOKENS_TOPIC, Token, Tokens, USER_TOKENS_MAX};
 use security::tokens::{hash_of, hexadecimal, password_marks};
 use security::{Accounts, Authorizer, Right, Users};
 use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::{outdated, unauthenticated};
 use crate::problem::Problem;
@@ -40,7 +40,9 @@ pub(crate) struct TokenStore {
     authorizer: Authorizer,
     /// The lapses of the lease after which this broker has caught up.
     lapses: AtomicU64,
-    known: watch::Sender<Known>,
+    /// While it is borrowed, it has all that the progress promises.
+    known: watch::Sender<Tokens>,
+    progress: Progress,
     /// Set on a broker, once it serves the whole API.
     node: OnceLock<Node>,
     /// One token is made at a time, so that each counts for the limits of the next.
@@ -50,21 +52,7 @@ pub(crate) struct TokenStore {
 pub(crate) struct Node {
     pub(crate) client: Client,
     pub(crate) producer: Producer,
-    pub(crate) plugins: Arc<Plugins>,
-}
-
-#[derive(Default)]
-struct Known {
-    tokens: Tokens,
-    next: Offset,
-    /// When the end of the topic was last reached.
-    complete_at: Option<Instant>,
-}
-
-impl Known {
-    fn is_fresh(&self) -> bool {
-        self.complete_at.is_some_and(|at| at.elapsed() < STALE_AFTER)
-    }
+    pub(crate) topics: Arc<dyn KnownTopics>,
 }
 
 /// What a caller chooses about a token.
@@ -82,6 +70,7 @@ impl TokenStore {
             authorizer,
             lapses: AtomicU64::new(0),
             known: watch::Sender::default(),
+            progress: Progress::default(),
             node: OnceLock::new(),
             making: Mutex::default(),
         }
@@ -89,10 +78,13 @@ impl TokenStore {
 
     /// Returns the future that follows the topic, and never ends.
     pub(crate) fn open(self: &Arc<Self>, node: Node) -> impl Future<Output = ()> + use<> {
-        self.node
-            .get_or_init(|| node)
-            .plugins
-            .follow(TOKENS_TOPIC, self.clone())
+        let node = self.node.get_or_init(|| node);
+        let source = Source {
+            client: node.client.clone(),
+            topics: node.topics.clone(),
+            topic: TOKENS_TOPIC,
+        };
+        follow(source, self.clone())
     }
 
     fn is_open(&self) -> bool {
@@ -110,7 +102,7 @@ impl TokenStore {
         if self.has_lapsed() {
             Box::pin(self.recover()).await?;
         }
-        let found = |known: &Known| known.tokens.find(kind, secret).filter(|_| known.is_fresh()).cloned();
+        let found = |known: &Tokens| known.find(kind, secret).filter(|_| self.is_fresh()).cloned();
         let mut token = found(&self.known.borrow());
         if token.is_none() {
             self.read_past(offset).await?;
@@ -118,6 +110,10 @@ impl TokenStore {
         }
         let token = token.ok_or_else(|| ended(Ended::Unknown))?;
         self.confirm(&token).map(|()| token)
+    }
+
+    fn is_fresh(&self) -> bool {
+        is_fresh(&self.progress.position())
     }
 
     fn has_lapsed(&self) -> bool {
@@ -133,7 +129,7 @@ impl TokenStore {
         await_renewal(|| lease.check(monotonic())).await.map_err(outdated)?;
         let lapses = lease.lapses();
         let end = self.catch_up().await?;
-        if self.known.borrow().next < end {
+        if self.progress.next() < end {
             return Err(unavailable("cannot read"));
         }
         self.lapses.fetch_max(lapses, Ordering::SeqCst);
@@ -143,12 +139,9 @@ impl TokenStore {
     /// Fails once the token has ended.
     pub(super) fn confirm(&self, token: &Token) -> Result<(), Problem> {
         let known = self.known.borrow();
-        known
-            .tokens
-            .get(token.stored.id())
-            .ok_or_else(|| ended(Ended::Unknown))?;
+        known.get(token.stored.id()).ok_or_else(|| ended(Ended::Unknown))?;
         self.check(&token.stored).map_err(ended)?;
-        (known.is_fresh() && !self.has_lapsed())
+        (self.is_fresh() && !self.has_lapsed())
             .then_some(())
             .ok_or_else(|| unavailable("cannot read"))
     }
@@ -161,7 +154,7 @@ impl TokenStore {
     pub(crate) async fn list(&self) -> Result<Vec<Stored>, Problem> {
         self.catch_up().await?;
         let known = self.known.borrow();
-        Ok(known.tokens.iter().filter(|it| it.kind == Kind::Api).cloned().collect())
+        Ok(known.iter().filter(|it| it.kind == Kind::Api).cloned().collect())
     }
 
     /// Returns the token's text, which nothing stores.
@@ -181,12 +174,7 @@ impl TokenStore {
             let _making = self.making.lock().await;
             self.node()?.client.ensure_topic(&topic()).await?;
             self.catch_up().await?;
-            let deleted = self
-                .known
-                .borrow()
-                .tokens
-                .make_room(&stored, users)
-                .ok_or_else(too_many)?;
+            let deleted = self.known.borrow().make_room(&stored, users).ok_or_else(too_many)?;
             let value = serde_json::to_vec(&stored).expect("a token is JSON");
             let tombstones = deleted.iter().map(|id| record(id, None));
             self.write(tombstones.chain([record(stored.id(), Some(value.into()))]).collect())
@@ -219,7 +207,7 @@ impl TokenStore {
 
     /// Returns the end of the topic.
     async fn catch_up(&self) -> Result<Offset, Problem> {
-        let Some(node) = self.node.get().filter(|it| it.plugins.has_topic(TOKENS_TOPIC)) else {
+        let Some(node) = self.node.get().filter(|node| node.has_topic()) else {
             return Ok(Offset::ZERO);
         };
         let partition = model::TopicPartition {
@@ -239,13 +227,14 @@ impl TokenStore {
 
     /// Waits a little for this offset, which may be made up. Fails if the tokens are not up to date then.
     async fn read_past(&self, offset: Offset) -> Result<(), Problem> {
-        let mut known = self.known.subscribe();
-        drop(timeout(READ_WAIT_MAX, known.wait_for(|it| it.next > offset && it.is_fresh())).await);
-        let is_fresh = self.known.borrow().is_fresh();
-        match is_fresh || !self.node()?.plugins.has_topic(TOKENS_TOPIC) {
-            true => Ok(()),
-            false => Err(unavailable("cannot read")),
+        let mut changes = self.progress.changes();
+        let reading = changes.wait_for(|position| position.next > offset && is_fresh(position));
+        drop(timeout(READ_WAIT_MAX, reading).await);
+
+        if !self.is_fresh() && self.node()?.has_topic() {
+            return Err(unavailable("cannot read"));
         }
+        Ok(())
     }
 
     fn node(&self) -> Result<&Node, Problem> {
@@ -256,23 +245,32 @@ impl TokenStore {
     }
 }
 
+impl Node {
+    fn has_topic(&self) -> bool {
+        self.topics.topic(TOKENS_TOPIC).is_some()
+    }
+}
+
 impl Follower for TokenStore {
-    fn reset(&self) {
-        self.known.send_replace(Known::default());
+    fn progress(&self) -> &Progress {
+        &self.progress
     }
 
-    fn take(&self, records: Vec<Record>, at_end: bool) {
+    fn reset(&self) {
+        self.known.send_replace(Tokens::default());
+    }
+
+    fn take(&self, records: Vec<Record>, _at_end: bool) {
         self.known.send_modify(|known| {
             for Record { key, value, .. } in records {
-                known.tokens.apply(&key.unwrap_or_default(), value.as_deref());
+                known.apply(&key.unwrap_or_default(), value.as_deref());
             }
-            known.complete_at = at_end.then(Instant::now).or(known.complete_at);
         });
     }
+}
 
-    fn followed(&self, next: Offset) {
-        self.known.send_modify(|known| known.next = next);
-    }
+fn is_fresh(position: &Position) -> bool {
+    position.end_reached_at.is_some_and(|time| time.elapsed() < STALE_AFTER)
 }
 
 /// Callers need one error for every way in which the topic can fail.

@@ -9,6 +9,7 @@ use client::{CallContext, Client, Isolation};
 use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use model::record_batch::{BatchBuilder, BatchOptions};
 use model::{BrokerId, ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
+use tokio::time::timeout;
 
 use super::transactional;
 use crate::error::{Error, Refusal};
@@ -98,11 +99,11 @@ impl InternalTopic {
 
     /// Waits until this node has applied the records below `end`.
     pub(super) async fn await_followed(self, plugins: &Plugins, end: Offset) -> Result<(), Error> {
-        let is_followed = || match self {
-            InternalTopic::Modules => plugins.modules.followed_to() >= end,
-            InternalTopic::Deployments => plugins.deployments.followed_to() >= end,
+        let progress = match self {
+            InternalTopic::Modules => &plugins.modules.progress,
+            InternalTopic::Deployments => &plugins.deployments.progress,
         };
-        if plugins.await_progress(FOLLOW_WAIT_MAX, is_followed).await {
+        if progress.next() >= end || timeout(FOLLOW_WAIT_MAX, progress.catch_up(end)).await.is_ok() {
             return Ok(());
         }
         let detail = format!(

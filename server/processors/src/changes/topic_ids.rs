@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use client::BackOff;
 use deployment::records::{DeploymentsKey, encode_value};
 use deployment::running::Deployed;
 use model::causes::describe;
@@ -12,7 +13,6 @@ use tracing::warn;
 
 use super::Writer;
 use super::log::Entry;
-use crate::back_off::BackOff;
 use crate::error::Error;
 use crate::plugins::Plugins;
 
@@ -25,7 +25,7 @@ pub(crate) async fn store_new_topic_ids(plugins: Arc<Plugins>) {
         let change = plugins.placement.next_change();
         if let Err(error) = store(&plugins).await {
             warn!(error = describe(&error), "cannot store the new topic ids; will retry");
-            tokio::time::sleep(back_off.next()).await;
+            tokio::time::sleep(back_off.next_wait()).await;
             continue;
         }
 

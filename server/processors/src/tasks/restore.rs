@@ -299,7 +299,7 @@ impl Job {
         let topic = TopicName::new(PLUGINS_TOPIC).expect("internal topic names are valid");
         let partition = topic.partition(PartitionIndex::new(0));
         let end = self.bound(&partition, Start::Latest).await?;
-        Ok(self.parts.modules.followed_to() >= end)
+        Ok(self.parts.modules.progress.next() >= end)
     }
 
     fn options(&self) -> Result<TaskOptions, Halt> {

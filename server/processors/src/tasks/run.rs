@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use client::BackOff;
 use deployment::dead_letter::RedriveTarget;
 use deployment::operation::WindowSpec;
 use deployment::report::TaskAssignment;
@@ -39,7 +40,6 @@ use super::step_size::StepSize;
 use super::supervisor::TaskParts;
 use super::transactions::Transactions;
 use super::upstream::UpstreamWatch;
-use crate::back_off::BackOff;
 use crate::schema_use::Encoder;
 
 /// How long a stopping task with nothing else to commit tries to record that it has stopped cleanly.
@@ -151,7 +151,7 @@ impl Job {
             };
             let halt = match halt {
                 Halt::Again(reason) => {
-                    let wait = back_off.next();
+                    let wait = back_off.next_wait();
                     // A replay and the removal of a shadow pause the task and then delete its changelog.
                     if self.may_run() {
                         warn!(plugin = %self.name, partition = %self.partition(), reason, wait_ms = wait.as_millis(), "task failed; retrying after a backoff");

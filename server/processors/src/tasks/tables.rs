@@ -26,7 +26,7 @@ use super::run::{Halt, Job};
 use super::supervisor::TaskParts;
 use crate::coders::records::{Misfit, Serdes};
 use crate::coders::{Coders, Role};
-use crate::follower::await_layout;
+use crate::layout_watch::await_layout;
 use crate::schema_use::{TopicSchemas, value_and_header};
 
 /// The memory for one table. A task that needs a larger one stops.

@@ -453,7 +453,7 @@ fn an_applied_deployment_has_resolved_its_start_offset() {
         let offset = deploy(&node, "other", &deployment("other", module)).await;
         let running = node.runtime.plugins();
         let followed = async |offset: Offset| {
-            while running.deployments.followed_to() <= offset {
+            while running.deployments.progress.next() <= offset {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
