@@ -1,6 +1,6 @@
 //! Modules, deployments, pipelines, the tasks that run them, dead letters and topic plugins.
 //!
-//! The crate reaches its cluster only through [`client`], a [`deployment::placement::Placement`] and a [`Committer`].
+//! The crate reaches its cluster only through [`client`] and a [`deployment::placement::Placement`].
 //!
 //! ```text
 //! __millstream_plugins ──► follower ──► modules: files, loaded while in use ──────────────┐
@@ -15,7 +15,6 @@ mod changelog_replicas;
 mod changes;
 mod check;
 pub mod coders;
-mod committer;
 mod counter;
 pub mod dead_letters;
 mod deployments;
@@ -45,7 +44,6 @@ pub use changes::{
     FilePlan, Omitted, PipelineFile, PipelineText, Plan, PlanAction, Shadow, ShadowChanges, Stored, TopicChange,
     check_time,
 };
-pub use committer::{Committer, Committing};
 pub use error::{Error, Refusal, blocking};
 pub use plugins::Plugins;
 pub use previews::PipelineDraft;

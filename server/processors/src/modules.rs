@@ -277,8 +277,8 @@ impl Follower for Modules {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use model::Offset;
     use deployment::records::encode_value;
+    use model::Offset;
 
     use super::*;
 

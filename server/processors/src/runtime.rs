@@ -15,7 +15,6 @@ use tokio::task::JoinSet;
 
 use crate::changelog_replicas;
 use crate::changes::store_new_topic_ids;
-use crate::committer::Committer;
 use crate::deployments::Deployments;
 use crate::layout_watch::known_topics;
 use crate::modules::Modules;
@@ -35,7 +34,6 @@ const STORES_FOLDER: &str = "stores";
 pub struct RuntimeParts {
     pub client: Client,
     pub placement: Arc<dyn Placement>,
-    pub committer: Arc<dyn Committer>,
     pub host: Arc<dyn Host>,
     /// The node's data directory, which contains the modules and local stores.
     pub data_directory: PathBuf,
@@ -59,7 +57,6 @@ impl Runtime {
         let RuntimeParts {
             client,
             placement,
-            committer,
             host,
             data_directory,
             metadata_directory,
@@ -127,7 +124,7 @@ impl Runtime {
             followers.spawn(store_new_topic_ids(plugins.clone()));
         }
 
-        let supervisor = Supervisor::start(TaskParts::new(&plugins, committer, Arc::new(stores)));
+        let supervisor = Supervisor::start(TaskParts::new(&plugins, Arc::new(stores)));
         Runtime {
             plugins,
             followers,

@@ -10,7 +10,7 @@
 //! - Each partition of a processor has at most one run on a node. The next starts after the previous one has ended.
 //! - A deposed leader may still have a run. It cannot damage the state: see `changelog`.
 //! - The commits of a step are executed in order, each with the results first and the changelog last. If a commit
-//!   fails, the task is discarded and restored. With `exactly_once`, its results are aborted: see `transactions`.
+//!   fails, the task is discarded and restored. With `exactly_once`, its results are aborted: see `task_log`.
 //! - A plugin failure stops only its own task.
 
 mod board;
@@ -20,6 +20,7 @@ mod commit;
 mod conversion;
 mod dead_letters;
 mod ends;
+mod fencing;
 mod inputs;
 mod key_schemas;
 mod landmarks;
@@ -35,10 +36,10 @@ mod stage;
 mod step_size;
 mod supervisor;
 mod tables;
+mod task_log;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topic_plugins;
-mod transactions;
 mod turns;
 mod upstream;
 

@@ -147,7 +147,6 @@ impl Worker {
             client: self.client.clone(),
             placement: self.placement.clone(),
             // No commit gets there, because each ends a transaction.
-            committer: Arc::new(self.client.clone()),
             host,
             data_directory,
             metadata_directory: None,

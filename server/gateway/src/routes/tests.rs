@@ -67,7 +67,6 @@ impl TestServer {
             remote_registry: None,
             client: client.clone(),
             placement: node.clone(),
-            committer: Arc::new(client.clone()),
             host: host.clone(),
             data_directory: directory.path().to_owned(),
         });

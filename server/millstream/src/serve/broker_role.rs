@@ -127,7 +127,6 @@ impl BrokerRole {
             remote_registry: None,
             client: client.clone(),
             placement: Arc::new(LeaderPlacement(broker.broker().clone())),
-            committer: Arc::new(client.clone()),
             host,
             data_directory,
         });

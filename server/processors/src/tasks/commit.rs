@@ -7,8 +7,7 @@
 
 use std::time::Duration;
 
-use client::conditional::{Append, ConditionalBatch};
-use client::{Filled, Outcome, ProduceRecord, RecordError, RecordSlot};
+use client::{Filled, Outcome, ProduceRecord, Producer, RecordError, RecordSlot};
 use deployment::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use deployment::running::TaskPhase;
 use model::causes::describe;
@@ -26,6 +25,7 @@ use super::changelog;
 use super::dead_letters::{self, own_headers};
 use super::restore::COMMIT_BYTES_MIN;
 use super::run::{Halt, Job};
+use super::task_log::CommitError;
 
 /// The maximum number of dropped rows logged individually per step.
 const REFUSALS_LOGGED_MAX: usize = 10;
@@ -47,7 +47,7 @@ impl Job {
     /// Waits until all records are acknowledged. Returns the output of each result that could not be written.
     pub(super) async fn deliver(&mut self, delivery: Delivery, emit: Option<Emit>) -> Result<Vec<u32>, Halt> {
         if delivery.has_records() {
-            self.begin_transaction();
+            self.task_log.begin_transaction();
         }
         let Delivery {
             results,
@@ -131,42 +131,30 @@ impl Job {
         } else {
             encode()
         };
-        self.require_transaction()?;
-        let parts = &self.parts;
-        let batch = ConditionalBatch {
-            partition: self.changelog.clone(),
-            topic_id: self.ids.changelog,
-            offset: self.changelog_end,
-            batch: encoded.map_err(|error| Halt::Again(describe(&error)))?,
-        };
-        // The append is in this epoch or a later one. One that is too low only makes a later restore rebuild the store.
-        let layout = parts.placement.layout();
-        let epoch = layout.partition(self.changelog.topic.as_str(), self.partition());
-        let epoch = epoch.map(|partition| partition.leader_epoch);
-        let appended = match self.open_transaction() {
-            Some(transaction) => transaction.append(&batch).await,
-            None => parts.committer.commit(&parts.context, &batch).await,
-        };
-        let reason = match appended {
-            Ok(Append::Committed) => {
-                self.changelog_epoch.raise(epoch);
-                self.changelog_end = batch.offset.plus(count);
-                self.commit_transaction().await?;
-                return Ok(self.changelog_end);
-            }
-            Ok(Append::Conflict) => format!("it no longer ends at offset {}", batch.offset),
+        let batch = encoded.map_err(|error| Halt::Again(describe(&error)))?;
+        let size_bytes = batch.len();
+
+        match self.task_log.commit(batch, count).await {
+            Ok(()) => Ok(self.task_log.end),
             // A retry would write the same results again, and fail again.
-            Err(error) if is_too_large(error.code()) && self.commit_bytes_max() < COMMIT_BYTES_MIN => {
-                return Err(Halt::Stop(format!(
-                    "{} does not accept a commit of {} bytes: set its max.message.bytes and segment.bytes to at least \
-                     1048576, then resume the processor",
-                    self.changelog,
-                    batch.batch.len()
-                )));
+            Err(CommitError::Append(partition, error))
+                if is_too_large(error.code()) && self.commit_bytes_max() < COMMIT_BYTES_MIN =>
+            {
+                Err(Halt::Stop(format!(
+                    "{partition} does not accept a commit of {size_bytes} bytes: set its max.message.bytes and segment.bytes to at least \
+                     1048576, then resume the processor"
+                )))
             }
-            Err(error) => describe(&error),
-        };
-        Err(Halt::Again(format!("cannot append to {}: {reason}", self.changelog)))
+            Err(error) => Err(Halt::Again(describe(&error))),
+        }
+    }
+
+    /// The producer for results, dead letters and late records. The task handles those that their topic rejects.
+    fn output_producer(&self) -> Producer {
+        match self.task_log.transactional_producer() {
+            Some(producer) => producer.for_caller(&self.owner),
+            None => self.parts.producer.for_caller(&self.owner),
+        }
     }
 
     /// Groups results by topic, keeping their order.
@@ -374,7 +362,7 @@ impl Job {
                 Err(error) => error,
             };
             let reason = write_failure(topic, error.code(), describe(&error));
-            let may_wait = self.may_run() && self.open_transaction().is_none();
+            let may_wait = self.may_run() && !self.task_log.is_in_transaction();
             if error.code() != ErrorCode::UnknownTopicOrPartition || !may_wait {
                 return Err(Halt::Again(reason));
             }

@@ -45,7 +45,7 @@ impl Job {
 
     /// Kafka creates a deleted changelog again, with its defaults, when any client asks for it.
     async fn check_compacted(&self) -> Result<(), Halt> {
-        let (parts, topic) = (&self.parts, &self.changelog.topic);
+        let (parts, topic) = (&self.parts, self.task_log.topic());
         let found = parts
             .client
             .topic_values(&parts.context, std::slice::from_ref(topic), &[POLICY_KEY])
@@ -73,23 +73,5 @@ impl Job {
         }
         self.check_commands()?;
         Err(Halt::Again("the task no longer belongs to this worker".to_owned()))
-    }
-
-    /// Call it before each commit. A task that is leaving this worker may still commit, until its successor fences it.
-    pub(super) fn require_transaction(&mut self) -> Result<(), Halt> {
-        if !self.parts.placement.is_worker() {
-            return Ok(());
-        }
-        if let Some(fault) = self.parts.placement.layout().fault() {
-            return Err(Halt::Again(fault));
-        }
-        self.begin_transaction();
-        match self.open_transaction() {
-            Some(_) => Ok(()),
-            None => Err(Halt::Again(format!(
-                "{} has changed during the restore",
-                self.changelog
-            ))),
-        }
     }
 }

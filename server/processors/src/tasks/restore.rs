@@ -104,10 +104,10 @@ impl Job {
         let finished = self.on_pool(move || restoration.finish_with(plugin, steps)).await?;
         let task = finished.map_err(halt)?;
         // The commit that had fenced this task is gone, as after an unclean election.
-        if options.is_transactional && self.transactions.is_none() {
+        if options.is_transactional && !self.task_log.has_transactions() {
             return Err(Halt::Again(format!(
                 "{} has changed during the restore",
-                self.changelog
+                self.task_log.partition
             )));
         }
         Ok(task)
@@ -144,7 +144,7 @@ impl Job {
     /// Brings the local store up to the changelog.
     async fn catch_up(&mut self, options: &TaskOptions) -> Result<Replay, Halt> {
         let (store, from, end) = self.store().await?;
-        self.changelog_epoch = store.epoch.clone();
+        self.task_log.epoch = store.epoch.clone();
         self.replay(options.clone(), store, from, end).await
     }
 
@@ -153,7 +153,7 @@ impl Job {
         let (parts, limits) = (&self.parts, FetchLimits::default());
         let fetched = parts
             .client
-            .fetch(&parts.context, &self.changelog, Start::Last(1), &limits);
+            .fetch(&parts.context, &self.task_log.partition, Start::Last(1), &limits);
         let fetched = fetched.await.map_err(|error| Halt::Again(describe(&error)))?;
         Ok(fetched.records.into_iter().next())
     }
@@ -197,7 +197,7 @@ impl Job {
     /// Gives the changelog topic as many partitions as the input has.
     async fn changelog_topic(&self) -> Result<(), Halt> {
         let layout = self.parts.placement.layout();
-        let name = self.changelog.topic.as_str();
+        let name = self.task_log.topic().as_str();
         let topic = layout.topic(name);
         // A changelog topic created in the meantime belongs to a different task.
         let topic = topic.filter(|topic| topic.id == self.ids.changelog);
@@ -219,7 +219,7 @@ impl Job {
         let parts = &self.parts;
         let created = parts
             .client
-            .create_partitions(&parts.context, &self.changelog.topic, count, false)
+            .create_partitions(&parts.context, self.task_log.topic(), count, false)
             .await;
         match created {
             Ok(()) => self.log(
@@ -323,7 +323,7 @@ impl Job {
 
     /// The largest commit that the changelog accepts. Those of release 0.1.0 take about 1 MiB.
     pub(super) fn commit_bytes_max(&self) -> usize {
-        let topic = self.parts.placement.layout().limits(self.changelog.topic.as_str());
+        let topic = self.parts.placement.layout().limits(self.task_log.topic().as_str());
         let batch_bytes = u64::from(topic.max_message_bytes.min(topic.segment_bytes));
         let state_bytes = batch_bytes.saturating_sub(StateSettings::BATCH_OVERHEAD_BYTES);
         usize::try_from(state_bytes.min(*StateSettings::COMMIT_BYTES.end())).expect("a commit fits into memory")
@@ -332,9 +332,9 @@ impl Job {
     /// Returns the local store and the start and end offsets of the changelog range to replay.
     async fn store(&self) -> Result<(LocalStore, Offset, Offset), Halt> {
         let ids = self.ids;
-        let start = self.bound(&self.changelog, Start::Earliest).await?;
+        let start = self.bound(&self.task_log.partition, Start::Earliest).await?;
         let (end, epoch) = self
-            .locate(&self.changelog, Start::Latest, Isolation::ReadUncommitted)
+            .locate(&self.task_log.partition, Start::Latest, Isolation::ReadUncommitted)
             .await?;
         let (stores, name, partition) = (self.parts.stores.clone(), self.name.clone(), self.partition());
         let opened = self.on_pool(move || {
@@ -362,18 +362,21 @@ impl Job {
             return Err(Halt::Stop(format!(
                 "cannot restore the state because the records of {} before offset {start} were deleted: delete the \
                  {} with its state, deploy it again, and keep cleanup.policy=compact on its changelog",
-                self.changelog,
+                self.task_log.partition,
                 self.subject()
             )));
         }
         if let Some(stored) = store.epoch.get().filter(|stored| Some(*stored) < epoch) {
             let (client, context) = (&self.parts.client, &self.parts.context);
-            match client.check_position(context, &self.changelog, from, stored).await {
+            match client
+                .check_position(context, &self.task_log.partition, from, stored)
+                .await
+            {
                 Ok(()) => {}
                 Err(client::Error::OutOfRange { .. }) => {
                     return Err(Halt::Store(format!(
                         "{} may have lost commits that the local store has",
-                        self.changelog
+                        self.task_log.partition
                     )));
                 }
                 Err(error) => return Err(Halt::Again(describe(&error))),
@@ -400,7 +403,7 @@ impl Job {
         let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
         if fetched.next == position {
             return Err(Halt::Again(match fetched.is_held_back() {
-                true if *partition != self.changelog => {
+                true if *partition != self.task_log.partition => {
                     format!("{partition} has an open transaction at offset {position}")
                 }
                 true => format!(
@@ -456,13 +459,15 @@ impl Job {
         while position < end {
             self.check_commands()?;
             self.entry.set_restored(Some((position, end)));
-            let _turn = self.parts.turns.take(self.changelog.topic.to_string()).await;
-            let fetched = self.fetch_towards(&self.changelog, position, end, &limits).await?;
+            let _turn = self.parts.turns.take(self.task_log.topic().to_string()).await;
+            let fetched = self
+                .fetch_towards(&self.task_log.partition, position, end, &limits)
+                .await?;
             // Compaction may have removed tombstones that the store has not seen. Closed windows would then stay in it.
             if from > Offset::ZERO && fetched.has_gaps(position) {
                 return Err(Halt::Store(format!(
                     "{} was compacted beyond the local store",
-                    self.changelog
+                    self.task_log.partition
                 )));
             }
             position = fetched.next;
@@ -476,7 +481,7 @@ impl Job {
             });
             replay = taken.await?.map_err(|error| self.refusal(error))?;
         }
-        self.changelog_end = position;
+        self.task_log.end = position;
         Ok(replay)
     }
 

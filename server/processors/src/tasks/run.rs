@@ -17,7 +17,7 @@ use deployment::running::TaskPhase;
 use deployment::{Deployment, ProcessorName};
 use memory::Charge;
 use model::causes::describe;
-use model::{Offset, PartitionIndex, TopicPartition};
+use model::{PartitionIndex, TopicPartition};
 use plugin::logs::Level;
 use plugin::{Logs, Measurements};
 use security::quotas::QuotaKind;
@@ -32,13 +32,12 @@ use super::closing::ClosingWatch;
 use super::ends::refresh_ends;
 use super::inputs::{Inputs, Read};
 use super::landmarks::Landmarks;
-use super::local_store::ChangelogEpoch;
 use super::queries::Query;
 use super::rows::Step;
 use super::stage::{HOLD_INTERVAL, StageRun, writers};
 use super::step_size::StepSize;
 use super::supervisor::TaskParts;
-use super::transactions::Transactions;
+use super::task_log::TaskLog;
 use super::upstream::UpstreamWatch;
 use crate::schema_use::Encoder;
 
@@ -101,14 +100,9 @@ pub(super) struct Job {
     pub(super) inputs: Vec<TopicPartition>,
     /// By input: the redriven copies that are meant for this task.
     pub(super) redrive_targets: [RedriveTarget; 2],
-    pub(super) changelog: TopicPartition,
-    /// The offset up to which the task has read or written its changelog.
-    pub(super) changelog_end: Offset,
-    pub(super) changelog_epoch: ChangelogEpoch,
+    pub(super) task_log: TaskLog,
     pub(super) input_epochs: Epochs,
     pub(super) landmarks: Landmarks,
-    /// With `exactly_once`, from a restore until the next halt.
-    pub(super) transactions: Option<Transactions>,
     pub(super) ids: Ids,
     pub(super) assignment: TaskAssignment,
     pub(super) logs: Arc<Logs>,
@@ -132,7 +126,7 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn partition(&self) -> PartitionIndex {
-        self.changelog.partition
+        self.task_log.partition.partition
     }
 
     /// Returns when the run has ended. The outcome is published on the task board.
@@ -144,7 +138,7 @@ impl Job {
         loop {
             let halt = self.go(&mut back_off).await;
             self.cache_memory.set(0);
-            self.abandon_transactions().await;
+            self.task_log.abandon_transactions().await;
             let halt = match halt {
                 Halt::Store(reason) => self.wipe(reason).await,
                 halt => halt,
@@ -258,9 +252,9 @@ impl Job {
         let task = self.advance(task, Call::Claim, &mut size).await?;
         self.entry.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;
-        let (restored_end, mut inputs) = (self.changelog_end, Inputs::at(&task, self.input_epochs));
+        let (restored_end, mut inputs) = (self.task_log.end, Inputs::at(&task, self.input_epochs));
         loop {
-            if self.changelog_end > restored_end {
+            if self.task_log.end > restored_end {
                 back_off.reset();
             }
             if !self.may_run() {
@@ -564,13 +558,13 @@ impl Job {
                     // Deleting a processor also deletes its changelog.
                     let layout = self.parts.placement.layout();
                     if layout
-                        .topic(self.changelog.topic.as_str())
+                        .topic(self.task_log.topic().as_str())
                         .is_none_or(|it| it.id != self.ids.changelog)
                     {
                         self.check_commands()?;
                     }
                     let wait_max = self.append_wait_max.unwrap_or(Duration::MAX);
-                    let (start, ends_transaction) = (Instant::now(), self.open_transaction().is_some());
+                    let (start, ends_transaction) = (Instant::now(), self.task_log.is_in_transaction());
                     task.complete(&mut commit);
                     let appended = tokio::time::timeout(wait_max, self.append(commit)).await;
                     appended.map_err(|_| Halt::Again("the last commit timed out".to_owned()))??;
@@ -605,7 +599,7 @@ impl Job {
             );
             self.log(Level::Warn, message, Vec::new());
         }
-        let (stores, end) = (self.parts.stores.clone(), self.changelog_end);
+        let (stores, end) = (self.parts.stores.clone(), self.task_log.end);
         let written = self.on_pool(move || {
             let written = task.checkpoint(end).inspect_err(|_| stores.give_up());
             written.map(|()| task)

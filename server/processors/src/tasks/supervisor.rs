@@ -12,7 +12,7 @@ use deployment::running::{Deployed, TaskPhase};
 use deployment::{Deployment, ProcessorName};
 use memory::Purpose;
 use model::causes::describe;
-use model::{Gather, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use model::{Gather, LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
 use registry::{Inquirer, NodeCatalog};
 use streams::Limits;
 use tokio::sync::{Semaphore, watch};
@@ -23,15 +23,15 @@ use super::board::{TaskBoard, TaskEntry};
 use super::changelog::{Ids, input_id};
 use super::closing::ClosingWatch;
 use super::ends::keep_ends_current;
-use super::local_store::{ChangelogEpoch, Stores};
+use super::local_store::Stores;
 use super::pace::Pace;
 use super::run::{Command, Job, panic_text};
 use super::stage::StageRun;
 use super::tables::Tables;
+use super::task_log::TaskLog;
 use super::turns::turns_of_node;
 use super::upstream::UpstreamWatch;
 use crate::coders::Coders;
-use crate::committer::Committer;
 use crate::deployments::{Deployments, Processor};
 use crate::modules::Modules;
 use crate::plugins::Plugins;
@@ -52,7 +52,6 @@ pub(super) fn producer_options() -> ProducerOptions {
 /// The dependencies shared by all tasks.
 pub(crate) struct TaskParts {
     pub(super) placement: Arc<dyn Placement>,
-    pub(super) committer: Arc<dyn Committer>,
     pub(super) client: Client,
     pub(super) context: CallContext,
     pub(super) producer: Producer,
@@ -72,7 +71,7 @@ pub(crate) struct TaskParts {
 }
 
 impl TaskParts {
-    pub(crate) fn new(plugins: &Arc<Plugins>, committer: Arc<dyn Committer>, stores: Arc<Stores>) -> Self {
+    pub(crate) fn new(plugins: &Arc<Plugins>, stores: Arc<Stores>) -> Self {
         let client = plugins.client.clone();
         let context = CallContext::node();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -81,7 +80,6 @@ impl TaskParts {
             turns: Arc::new(turns_of_node()),
             pace: Pace::default(),
             placement: plugins.placement.clone(),
-            committer,
             client,
             context,
             host: plugins.host.clone(),
@@ -324,6 +322,13 @@ impl Supervision {
         } = wanted.processor.clone();
         let (input, right) = (wanted.identity.input, wanted.identity.right.map(|(id, _)| id));
         let changelog = wanted.identity.changelog.unwrap_or_default();
+        let task_log = TaskLog::new(
+            self.parts.client.clone(),
+            self.parts.placement.clone(),
+            of(name.changelog_topic()),
+            changelog,
+        );
+
         let job = Job {
             parts: self.parts.clone(),
             owner: crate::owner::of(&deployed.deployment),
@@ -338,12 +343,9 @@ impl Supervision {
                 input: input_id(input, right),
             },
             redrive_targets: [input, right.unwrap_or_default()].map(|input| RedriveTarget { input, changelog }),
-            changelog: of(name.changelog_topic()),
-            changelog_end: Offset::ZERO,
-            changelog_epoch: ChangelogEpoch::new(None),
+            task_log,
             input_epochs: [None; 2],
             landmarks: [None; 2],
-            transactions: None,
             assignment: wanted.assignment(),
             deployment: Arc::new(self.parts.effective(&deployed.deployment)),
             name,

@@ -176,7 +176,6 @@ fn start_runtime(folder: &Path, client: Client, placement: Arc<dyn Placement>) -
     Runtime::start(RuntimeParts {
         metadata_directory: None,
         remote_registry: None,
-        committer: Arc::new(client.clone()),
         client,
         placement,
         host: Arc::new(Doubles),
