@@ -21,7 +21,7 @@ mod delivery;
 mod groups;
 mod lane;
 mod markers;
-pub mod partitioner;
+mod partitioner;
 mod session;
 #[cfg(test)]
 mod tests;

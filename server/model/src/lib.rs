@@ -12,6 +12,7 @@ pub mod error_code;
 mod fault;
 mod gather;
 pub mod ids;
+mod key_hash;
 mod number;
 pub mod offset;
 pub mod record_batch;
@@ -30,6 +31,7 @@ pub use ids::{
     BrokerId, DirectoryId, GroupId, PartitionIndex, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
     Uuid,
 };
+pub use key_hash::{murmur2, partition_for_key};
 pub use offset::{Offset, Sequence};
 pub use secret::Secret;
 pub use time::{Monotonic, Timestamp};

@@ -11,5 +11,5 @@ pub use delay_statistics::DelayStatistics;
 pub use field_key::FieldKey;
 pub use json_aggregate::{Aggregate, JsonAggregate};
 pub use json_pairs::JsonPairs;
-pub use key_partitioner::{KeyPartitioner, murmur2, partition_for_key};
+pub use key_partitioner::KeyPartitioner;
 pub use split_words::SplitWords;

@@ -108,7 +108,7 @@ fn stock(number: usize) -> Value {
 
 /// A repeatable pseudo-random number. Each `series` is independent of the others.
 pub(super) fn noise(number: usize, series: usize) -> usize {
-    client::producer::partitioner::murmur2(format!("{series}/{number}").as_bytes()) as usize
+    model::murmur2(format!("{series}/{number}").as_bytes()).cast_unsigned() as usize
 }
 
 #[cfg(test)]

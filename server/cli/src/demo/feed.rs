@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use client::producer::partitioner::for_key;
 use hyper::{Method, StatusCode};
+use model::partition_for_key;
 use serde_json::{Value, json};
 use tokio::time::MissedTickBehavior;
 
@@ -90,7 +90,8 @@ fn next_rows(data: &DataSet, ends: &[usize], count: usize) -> Vec<(usize, i32)> 
     for (partition, &end) in (0..partitions).zip(ends) {
         let slots: Vec<usize> = (0..data.keys.len())
             .filter(|slot| {
-                for_key(data.keys[*slot].as_bytes(), partitions).is_some_and(|index| index.get() == partition)
+                partition_for_key(data.keys[*slot].as_bytes(), partitions.unsigned_abs())
+                    .is_some_and(|index| index.get() == partition)
             })
             .collect();
         if slots.is_empty() {

@@ -7,10 +7,10 @@ use std::ops::Range;
 use std::sync::PoisonError;
 
 use model::record_batch::put_content;
-use model::{ErrorCode, PartitionIndex, Timestamp};
+use model::{ErrorCode, PartitionIndex, Timestamp, partition_for_key};
 
 use super::lane::Collector;
-use super::{Inner, LANES_IDLE_MAX, RecordError, partitioner};
+use super::{Inner, LANES_IDLE_MAX, RecordError};
 use crate::Topic;
 use crate::clock::now;
 
@@ -115,7 +115,7 @@ impl RecordSlot<'_> {
         match (partition, key) {
             (Some(partition), _) if topic.partition(partition).is_some() => Ok(partition),
             (Some(partition), _) => Err(unknown(Some(partition))),
-            (None, Some(key)) => partitioner::for_key(key, count).ok_or_else(|| unknown(None)),
+            (None, Some(key)) => partition_for_key(key, count.unsigned_abs()).ok_or_else(|| unknown(None)),
             (None, None) => {
                 let mut sticky = self.producer.sticky.lock().unwrap_or_else(PoisonError::into_inner);
                 if sticky.len() >= LANES_IDLE_MAX {

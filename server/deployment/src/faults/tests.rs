@@ -1,13 +1,12 @@
 //! Tests which faults a status has.
 
-use model::{BrokerId, PartitionIndex};
+use model::{BrokerId, PartitionIndex, partition_for_key};
 
 use super::*;
 use crate::records::{ProcessorName, decode_value};
 use crate::running::{Deployed, TaskStatus};
 use crate::stage::{Laggard, StageProgress};
 use crate::tally::TaskPartition;
-use plugin::builtin::partition_for_key;
 
 fn join(partitions: i32, allow: &str) -> ProcessorStatus {
     let join = r#""join":{"type":"stream-table","kind":"left","with":"customers","grace_ms":0}"#;

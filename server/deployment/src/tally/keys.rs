@@ -1,9 +1,7 @@
 //! Samples the keys of a partition, so that a key in several partitions or a second partitioner can be noticed.
 
-use model::PartitionIndex;
 use model::checksum::crc32;
-
-use plugin::builtin::murmur2;
+use model::{PartitionIndex, murmur2};
 
 const SAMPLED_KEYS_MAX: usize = 8;
 

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
-use model::{Offset, PartitionIndex, Timestamp, TopicName};
-use plugin::builtin::partition_for_key;
+use model::{Offset, PartitionIndex, Timestamp, TopicName, partition_for_key};
 use plugin::{Batch, BatchBuilder, Header, Window};
 
 use crate::emit::{WINDOW_END, WINDOW_START};

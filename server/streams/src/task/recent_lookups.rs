@@ -2,7 +2,7 @@
 //!
 //! It is only a warning sign. Keys displace each other, and a restored task starts without any.
 
-use plugin::builtin::murmur2;
+use model::murmur2;
 
 const SLOTS: usize = 4096;
 
