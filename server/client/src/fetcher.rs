@@ -35,7 +35,7 @@ pub use caught_up::CaughtUp;
 pub(crate) use caught_up::Findings;
 pub use decode::record_bytes;
 pub use marker_scan::MarkerScan;
-pub use tail::{Chunk, OutOfRange, Tail, TailOptions};
+pub use tail::{Chunk, GRANTED_DECODED_BYTES_MAX, OutOfRange, Tail, TailOptions};
 
 /// The maximum decompressed size of one batch.
 const BATCH_DECOMPRESSED: DecompressionLimit = DecompressionLimit::bytes(64 * 1024 * 1024);

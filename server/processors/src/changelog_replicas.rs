@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use client::admin::Move;
-use client::{BackOff, CallContext, Client};
+use client::{CallContext, Client};
 use deployment::placement::{Layout, PartitionLayout, Placement};
 use deployment::running::Deployed;
 use model::BrokerId;
@@ -12,6 +12,7 @@ use model::causes::describe;
 use tracing::{info, warn};
 
 use crate::deployments::Deployments;
+use crate::reconcile::{Retry, after_each_change};
 
 /// Runs until the node stops.
 pub(crate) async fn grow(
@@ -20,32 +21,31 @@ pub(crate) async fn grow(
     context: CallContext,
     deployments: Arc<Deployments>,
 ) {
-    let mut generations = deployments.generations();
-    let mut back_off = BackOff::default();
-    loop {
-        let (change, mut has_failed) = (placement.next_change(), false);
-        for processor in deployments.processors() {
-            let name = &processor.deployed.name;
-            let moves = moves(&*placement.layout(), placement.node(), &processor.deployed);
-            if moves.is_empty() {
-                continue;
-            }
-            info!(plugin = %name, partitions = moves.len(), "adding replicas to the changelog to match the input");
-            if let Err(error) = client.start_planned_moves(&context, &moves).await {
-                warn!(plugin = %name, error = describe(&error), "cannot add replicas to the changelog; will retry");
-                has_failed = true;
-            }
-        }
-        if has_failed {
-            tokio::time::sleep(back_off.next_wait()).await;
+    let attempt = || start_moves(&*placement, &client, &context, &deployments);
+    after_each_change(&*placement, &deployments, attempt).await;
+}
+
+async fn start_moves(
+    placement: &dyn Placement,
+    client: &Client,
+    context: &CallContext,
+    deployments: &Deployments,
+) -> Result<(), Retry> {
+    let mut outcome = Ok(());
+    for processor in deployments.processors() {
+        let moves = moves(&*placement.layout(), placement.node(), &processor.deployed);
+        if moves.is_empty() {
             continue;
         }
-        back_off.reset();
-        tokio::select! {
-            () = change => {}
-            Ok(()) = generations.changed() => {}
+
+        let name = &processor.deployed.name;
+        info!(plugin = %name, partitions = moves.len(), "adding replicas to the changelog to match the input");
+        if let Err(error) = client.start_planned_moves(context, &moves).await {
+            warn!(plugin = %name, error = describe(&error), "cannot add replicas to the changelog; will retry");
+            outcome = Err(Retry);
         }
     }
+    outcome
 }
 
 fn moves(layout: &dyn Layout, broker: BrokerId, deployed: &Deployed) -> Vec<Move> {

@@ -28,6 +28,7 @@ mod pipelines;
 mod plugins;
 mod previews;
 mod recent_lookup;
+mod reconcile;
 mod reporter;
 mod reports;
 mod runtime;

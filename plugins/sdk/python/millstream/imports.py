@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 _NEVER_TRUE = {"__name__ == '__main__'", "TYPE_CHECKING", "typing.TYPE_CHECKING"}
-_STATEMENT = re.compile(r"^[ \t]*((?:from [\w.]+ )?import (?:\([^)]*\)|.*))", re.MULTILINE)
+_STATEMENT = r"((?:from [\w.]+ )?import (?:\([^)]*\)|.*))"
 
 
 def candidates(node: ast.AST, package: str) -> Iterator[str]:
@@ -27,10 +27,11 @@ def candidates(node: ast.AST, package: str) -> Iterator[str]:
             yield from _named(node, package)
 
 
-def statements_only(text: str) -> ast.Module:
-    """The import statements of source code that this Python cannot parse as a whole."""
+def statements_only(text: str, *, indented: bool = False) -> ast.Module:
+    """The import statements of source code, or only its indented ones. The rest is not parsed, so it may be for a newer Python."""
+    line_start = r"\n[ \t]+" if indented else r"\n[ \t]*"
     body: list[ast.stmt] = []
-    for statement in _STATEMENT.findall(text):
+    for statement in re.findall(line_start + _STATEMENT, f"\n{text}"):
         # The line can be a sentence in a docstring.
         with suppress(SyntaxError):
             body += ast.parse(statement).body

@@ -3,15 +3,12 @@
 Modules are imported ahead of their use where possible, because compiling one can take longer than a call may.
 """
 
-import ast
 import encodings
 import importlib
 import os
 import pkgutil
-import re
 import sys
 import zlib
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -36,9 +33,6 @@ _NOT_FOLLOWED = set(
     importlib.metadata urllib.request
     """.split()
 )
-
-# Parsing whole files would add seconds to the build.
-_INDENTED_IMPORT = re.compile(rb"\n[ \t]+((?:from [\w.]+ )?import (?:\([^)]*\)|.*))")
 
 # For the files of all libraries together. They take an instance's memory.
 COMPRESSED_BYTES_MAX = 4 << 20
@@ -97,12 +91,9 @@ def _late_imports(importer: str) -> list[str]:
     if not path.endswith(".py") or not os.path.isfile(path):
         return []
 
-    names: list[str] = []
-    for statement in _INDENTED_IMPORT.findall(Path(path).read_bytes()):
-        # The line can be a sentence in a docstring.
-        with suppress(SyntaxError):
-            names += imports.candidates(ast.parse(statement), module.__package__ or "")
-    return names
+    # Parsing whole files would add seconds to the build.
+    text = Path(path).read_text(encoding="utf-8", errors="replace")
+    return list(imports.candidates(imports.statements_only(text, indented=True), module.__package__ or ""))
 
 
 def _pack_installed_packages() -> list[str]:

@@ -585,7 +585,7 @@ mod tests {
             (unknown(100_000), Some(("long_transaction", false))),
         ] {
             let faults = held_back(vec![status.clone()]).faults();
-            let code = faults.first().map(|it| (it.code.name(), it.code.is_outage()));
+            let code = faults.first().map(|fault| (fault.code.name(), fault.code.is_outage()));
             assert_eq!(code, expected, "{status:?}");
         }
     }

@@ -61,7 +61,9 @@ pub(super) fn decode_faults(broker: BrokerId, mut bytes: &[u8]) -> Option<Vec<Fa
     let bytes = &mut bytes;
     let mut faults = Vec::new();
     while !bytes.is_empty() {
-        let (name, detail, remedy) = (take_text(bytes)?, take_text(bytes)?, take_text(bytes)?);
+        let name = take_text(bytes)?;
+        let detail = take_text(bytes)?;
+        let remedy = take_text(bytes)?;
         let partitions = (0..bytes.try_get_u16().ok()?)
             .map(|_| partition_from(&take_text(bytes)?, bytes.try_get_i32().ok()?))
             .collect::<Option<_>>()?;

@@ -39,8 +39,8 @@ pub(super) const WAITING_BYTES_MAX: u32 = 256 * 1024;
 const FETCH_ROOM_BYTES: u32 = WAITING_BYTES_MAX / 2;
 /// A response of this size never waits for memory, so readers of a quiet topic do not wait behind those with a backlog.
 const GRANTED_BYTES_MAX: usize = 4 * 1024;
-/// The same for decoded records, which may also be twice as large as their response.
-const GRANTED_DECODED_BYTES_MAX: usize = 32 * 1024;
+/// Decoded records of this size never wait for memory either. Nor do those that are at most twice as large as their response.
+pub const GRANTED_DECODED_BYTES_MAX: usize = 32 * 1024;
 /// How many partitions one tail may read.
 const PARTITIONS_MAX: usize = 10_000;
 /// The backoff for a partition after a transient error.

@@ -32,7 +32,7 @@ fn processor(partitions: i32, fields: &str) -> ProcessorStatus {
 
 fn codes(status: &ProcessorStatus, now_ms: i64) -> Vec<&'static str> {
     let faults = status.faults(Timestamp::from_millis(now_ms));
-    faults.iter().map(|it| it.code.name()).collect()
+    faults.iter().map(|fault| fault.code.name()).collect()
 }
 
 /// Writes keys to one side, `shift` partitions away from where murmur2 puts them.
@@ -413,7 +413,7 @@ fn stage(operation: &str) -> ProcessorStatus {
 
 fn warning_codes(status: &ProcessorStatus, now_ms: i64) -> Vec<&'static str> {
     let warnings = status.warnings(Timestamp::from_millis(now_ms));
-    warnings.iter().map(|it| it.code.name()).collect()
+    warnings.iter().map(|fault| fault.code.name()).collect()
 }
 
 #[test]
@@ -606,7 +606,7 @@ fn a_rekey_that_has_read_records_again_after_a_crash_warns_its_readers_too() {
             status
                 .warnings(Timestamp::from_millis(0))
                 .iter()
-                .map(|it| it.code.name()),
+                .map(|fault| fault.code.name()),
         )
     };
     for (fields, end, count) in [

@@ -306,10 +306,11 @@ fn stages_are_listed_upstream_first() {
 #[test]
 fn a_task_that_cannot_start_makes_the_counts_incomplete() {
     let mut status = status();
-    let is_incomplete = |it: &PipelineStatus| {
-        it.warnings(NOW)
+    let is_incomplete = |status: &PipelineStatus| {
+        status
+            .warnings(NOW)
             .iter()
-            .any(|it| it.1.code.name() == "incomplete_counts")
+            .any(|(_, warning)| warning.code.name() == "incomplete_counts")
     };
     progress(&mut status, 1, 0).closes_at_ms = Some(120);
     task(&mut status, 1, 0).phase = TaskPhase::BackingOff {

@@ -154,7 +154,7 @@ impl TokenStore {
     pub(crate) async fn list(&self) -> Result<Vec<Stored>, Problem> {
         self.catch_up().await?;
         let known = self.known.borrow();
-        Ok(known.iter().filter(|it| it.kind == Kind::Api).cloned().collect())
+        Ok(known.iter().filter(|token| token.kind == Kind::Api).cloned().collect())
     }
 
     /// Returns the token's text, which nothing stores.

@@ -4,13 +4,10 @@
 //! some. One reader at a time may exceed the budget, so the largest batch gets through.
 
 use client::Fetched;
-use client::fetcher::record_bytes;
+use client::fetcher::{GRANTED_DECODED_BYTES_MAX, record_bytes};
 use memory::{Charge, Overdraft, Purpose};
 
 use crate::response_memory;
-
-/// So few records never wait, so a quiet topic is not read behind those with a backlog.
-const GRANTED_BYTES_MAX: usize = 32 << 10;
 
 /// Drop it before the next fetch, which may wait for the same memory.
 pub(crate) struct FetchMemory {
@@ -29,7 +26,7 @@ where
     };
     let mut fetched = fetch().await?;
     let first_bytes = size_bytes(&fetched);
-    if first_bytes <= GRANTED_BYTES_MAX {
+    if first_bytes <= GRANTED_DECODED_BYTES_MAX {
         memory.charge.set(first_bytes);
         return Ok((fetched, memory));
     }

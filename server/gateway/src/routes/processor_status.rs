@@ -318,7 +318,7 @@ pub(super) async fn awaited_transaction(
     open.transactions.iter().find_map(|found| {
         let shown = OpenTransaction::from(found);
         let is_awaited = *positions.get(&found.partition)? >= found.first_offset;
-        (is_awaited && shown.age_ms.is_none_or(|it| it >= BRIEF_TRANSACTION_MS_MAX)).then(|| {
+        (is_awaited && shown.age_ms.is_none_or(|age_ms| age_ms >= BRIEF_TRANSACTION_MS_MAX)).then(|| {
             let detail = format!("{}.", shown.holding_back(&found.partition));
             let remedy =
                 "It continues when the transaction ends. Check the producer, or use `millstream transaction abort`.";

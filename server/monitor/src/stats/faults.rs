@@ -91,8 +91,8 @@ impl Faults {
             .faults()
             .into_iter()
             // Those are added below, each with its own code.
-            .filter(|it| it.code != FaultCode::ProcessorFault)
-            .map(|it| of_cluster(it, state, brokers, now))
+            .filter(|fault| fault.code != FaultCode::ProcessorFault)
+            .map(|fault| of_cluster(fault, state, brokers, now))
             .collect();
         faults.extend(processors.iter().flat_map(|it| of_processor(it, now)));
         for (id, broker) in &brokers.by_id {

@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use client::BackOff;
 use deployment::records::{DeploymentsKey, encode_value};
 use deployment::running::Deployed;
 use model::causes::describe;
@@ -15,26 +14,17 @@ use super::Writer;
 use super::log::Entry;
 use crate::error::Error;
 use crate::plugins::Plugins;
+use crate::reconcile::{Retry, after_each_change};
 
 /// Runs until the worker stops.
 pub(crate) async fn store_new_topic_ids(plugins: Arc<Plugins>) {
-    let mut generations = plugins.deployments.generations();
-    let mut back_off = BackOff::default();
-
-    loop {
-        let change = plugins.placement.next_change();
-        if let Err(error) = store(&plugins).await {
+    let attempt = || async {
+        store(&plugins).await.map_err(|error| {
             warn!(error = describe(&error), "cannot store the new topic ids; will retry");
-            tokio::time::sleep(back_off.next_wait()).await;
-            continue;
-        }
-
-        back_off.reset();
-        tokio::select! {
-            () = change => {}
-            Ok(()) = generations.changed() => {}
-        }
-    }
+            Retry
+        })
+    };
+    after_each_change(&*plugins.placement, &plugins.deployments, attempt).await;
 }
 
 async fn store(plugins: &Plugins) -> Result<(), Error> {

@@ -45,7 +45,8 @@ impl Job {
 
     /// Kafka creates a deleted changelog again, with its defaults, when any client asks for it.
     async fn check_compacted(&self) -> Result<(), Halt> {
-        let (parts, topic) = (&self.parts, self.task_log.topic());
+        let parts = &self.parts;
+        let topic = self.task_log.topic();
         let found = parts
             .client
             .topic_values(&parts.context, std::slice::from_ref(topic), &[POLICY_KEY])

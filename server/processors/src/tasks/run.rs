@@ -252,7 +252,8 @@ impl Job {
         let task = self.advance(task, Call::Claim, &mut size).await?;
         self.entry.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;
-        let (restored_end, mut inputs) = (self.task_log.end, Inputs::at(&task, self.input_epochs));
+        let restored_end = self.task_log.end;
+        let mut inputs = Inputs::at(&task, self.input_epochs);
         loop {
             if self.task_log.end > restored_end {
                 back_off.reset();
@@ -564,7 +565,8 @@ impl Job {
                         self.check_commands()?;
                     }
                     let wait_max = self.append_wait_max.unwrap_or(Duration::MAX);
-                    let (start, ends_transaction) = (Instant::now(), self.task_log.is_in_transaction());
+                    let start = Instant::now();
+                    let ends_transaction = self.task_log.is_in_transaction();
                     task.complete(&mut commit);
                     let appended = tokio::time::timeout(wait_max, self.append(commit)).await;
                     appended.map_err(|_| Halt::Again("the last commit timed out".to_owned()))??;
@@ -599,7 +601,8 @@ impl Job {
             );
             self.log(Level::Warn, message, Vec::new());
         }
-        let (stores, end) = (self.parts.stores.clone(), self.task_log.end);
+        let stores = self.parts.stores.clone();
+        let end = self.task_log.end;
         let written = self.on_pool(move || {
             let written = task.checkpoint(end).inspect_err(|_| stores.give_up());
             written.map(|()| task)

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use client::fetcher::record_bytes;
 use futures_util::FutureExt;
 use memory::{Budget, Turn, Turns};
 use model::record_batch::Record;
@@ -43,7 +44,7 @@ pub(super) fn turns_of_node() -> Turns {
 }
 
 pub(super) fn need_turn(records: &[Record]) -> bool {
-    size_of_val(records) + records.iter().map(Record::size_bytes).sum::<usize>() > LIGHT_FETCH_BYTES_MAX
+    records.iter().map(record_bytes).sum::<usize>() > LIGHT_FETCH_BYTES_MAX
 }
 
 impl TaskTurn {
