@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Compares the registry's verdicts on random pairs of Avro schemas with those of Apache Avro's SchemaCompatibility.
 
 The schemas of a pair are mutations of one another. The first differences of each kind are reduced to small pairs.
@@ -11,7 +11,6 @@ import contextlib
 import copy
 import dataclasses
 import hashlib
-import http.client
 import itertools
 import json
 import pathlib
@@ -20,10 +19,9 @@ import subprocess
 import sys
 import tempfile
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "harness"))
-import server as harness  # noqa: E402
+from tests.harness import server as harness
 
+HERE = pathlib.Path(__file__).resolve().parent
 DEFAULTS = {"null": None, "boolean": True, "int": 1, "long": 1, "float": 1.5, "double": 1.5, "bytes": "a", "string": "a"}
 PROMOTIONS = [["int", "long", "float", "double"], ["bytes", "string"]]
 LOGICAL_TYPES = {"int": ["date", "time-millis"], "long": ["timestamp-millis", "time-micros"], "string": ["uuid"], "bytes": ["decimal"]}
@@ -196,7 +194,7 @@ class Judges:
 
     def __init__(self, node, java):
         self.java, self.subjects = java, {}
-        self.connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=harness.READY_SECONDS_MAX)
+        self.connection = node.http_connection()
 
     def avro(self, pair):
         print(*map(json.dumps, pair), sep="\t", file=self.java.stdin, flush=True)

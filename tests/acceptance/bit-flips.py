@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Flips bits on disk and checks that undamaged batches are served unchanged and damaged ones are not served.
 
 A node is filled with plain and compacted topics of every codec, in sealed and active segments. It is stopped once
@@ -28,15 +28,12 @@ import struct
 import subprocess
 import sys
 import tempfile
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
+import confluent_kafka
+import confluent_kafka.admin
 
-harness.use_venv()
-import confluent_kafka  # noqa: E402
-import confluent_kafka.admin  # noqa: E402
-import wire  # noqa: E402
+from tests.harness import server as harness
+from tests.harness import wire
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 PARTITIONS = 10
@@ -155,14 +152,6 @@ class Client:
         return struct.unpack_from(">hqq", answer, at)
 
 
-def metric(server, name):
-    text = urllib.request.urlopen(f"{server.http}/metrics", timeout=WAIT_SECONDS).read().decode()
-    for line in text.splitlines():
-        if line.startswith(f"{name} "):
-            return float(line.split()[1])
-    raise RuntimeError(f"missing metric {name}")
-
-
 def topics():
     for codec in CODECS:
         yield f"plain-{codec}", codec, "delete"
@@ -259,7 +248,7 @@ def prepare(folder, dice):
         fill(server.bootstrap, dice)
         commit(server.bootstrap)
         compacted = len(CODECS) * PARTITIONS
-        harness.wait_for(lambda: metric(server, "millstream_cleaner_rounds_total") >= compacted, "compaction")
+        harness.wait_for(lambda: server.metric("millstream_cleaner_rounds_total") >= compacted, "compaction")
         server.stop()
         copy(clean, killed)
         server = harness.Millstream(killed, {**FILLING, "log.cleaner.enable": "false"})
@@ -425,14 +414,14 @@ class Rounds:
                 damaged += is_damaged
                 where = told.get(partition.folder, [path for path, *_ in flips][:1])
                 self.wrong += [f"{source.name}: {where}: {line}" for line in wrong]
-        counted = metric(server, "millstream_log_damaged_ranges")
+        counted = server.metric("millstream_log_damaged_ranges")
         if counted != damaged:
             self.wrong.append(f"{source.name}: {damaged} ranges are damaged, the metric reports {counted}")
         appending.close()
 
     def scrubbed(self, server, hits):
-        harness.wait_for(lambda: metric(server, "millstream_scrub_rounds_total") >= 1, "a round of the scrubber")
-        counted = metric(server, "millstream_log_damaged_ranges")
+        harness.wait_for(lambda: server.metric("millstream_scrub_rounds_total") >= 1, "a round of the scrubber")
+        counted = server.metric("millstream_log_damaged_ranges")
         if counted != len(hits):
             self.wrong.append(f"{len(hits)} ranges are damaged, the scrubber found {counted}")
 

@@ -11,9 +11,6 @@ import shutil
 import subprocess
 import time
 
-import acknowledged
-import measure
-import server as harness
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
@@ -23,6 +20,10 @@ from confluent_kafka.admin import (
     ConfigSource,
     ResourceType,
 )
+
+from tests.acceptance import acknowledged
+from tests.bench import measure
+from tests.harness import server as harness
 
 TOOL = pathlib.Path(__file__).resolve().parent.parent / "peers" / "kafka" / "tool"
 CHECKPOINT = "cleaner-offset-checkpoint"

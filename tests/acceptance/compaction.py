@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Black-box tests of compaction, compared with Apache Kafka 4.4.0.
 
     compaction.py [--only PART,...] [--messages N] [--mib N] [--keys N] [--record-bytes N]
@@ -25,19 +25,13 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(TESTS / "harness"))
-sys.path.insert(0, str(TESTS / "bench"))
-import measure  # noqa: E402
-import server as harness  # noqa: E402
+from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
-harness.use_venv()
-import acknowledged  # noqa: E402
-import compacted  # noqa: E402
-from confluent_kafka import Consumer, TopicPartition  # noqa: E402
-from confluent_kafka.admin import AdminClient  # noqa: E402
+from tests.acceptance import acknowledged, compacted
+from tests.bench import measure
+from tests.harness import server as harness
 
 CODECS = ["none", "lz4", "snappy", "zstd", "gzip"]
 TESTERS_AT_ONCE_MAX = 3
@@ -358,9 +352,7 @@ def committed(server, group):
 
 
 def removed_records(server):
-    with urllib.request.urlopen(f"{server.http}/metrics", timeout=60) as page:
-        text = page.read().decode()
-    return float(re.search(r"^millstream_cleaner_removed_records_total (\S+)", text, re.M)[1])
+    return server.metric("millstream_cleaner_removed_records_total")
 
 
 def offsets_compacted(server):

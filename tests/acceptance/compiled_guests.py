@@ -4,11 +4,11 @@ import contextlib
 import json
 import time
 
-from processing import harness, wait_for_http, wait_processed, wait_until
-
-import deployments  # noqa: E402
-from plugin_projects import succeed  # noqa: E402
-from poison import records  # noqa: E402
+from tests.acceptance.poison import records
+from tests.acceptance.processing import wait_for_http, wait_processed, wait_until
+from tests.feed import deployments
+from tests.harness import server as harness
+from tests.harness.plugin_projects import succeed
 
 SECRET = "a-secret-value"
 HOUR_MS = 3_600_000

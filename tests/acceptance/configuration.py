@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Starts nodes with typical configuration files and environments, and checks that each node works.
 
 The files name fixed ports, so the test runs in a network namespace of its own.
@@ -13,11 +13,10 @@ import sys
 import tempfile
 import traceback
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(TESTS / "harness"))
-import server as harness  # noqa: E402
-from messages import Request  # noqa: E402
+from tests.harness import server as harness
+from tests.harness.messages import Request
 
+TESTS = pathlib.Path(__file__).resolve().parent.parent
 BINARY = harness.binary().resolve()
 LISTENER_ONLY = ["--set", "listeners=PLAINTEXT://127.0.0.1:19092"]
 NO_DELAY = {"MILLSTREAM_GROUP_INITIAL_REBALANCE_DELAY_MS": "0"}

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Kills the node at each system call that changes the disk, and checks recovery.
 
 For each scenario in crash_scenarios.py, a dry run counts the calls of each kind on the data directory. For each kind
@@ -27,11 +27,9 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import crash_scenarios as scenarios  # noqa: E402
-import server as harness  # noqa: E402
-import strace  # noqa: E402
-import wire  # noqa: E402
+from tests.acceptance import crash_scenarios as scenarios
+from tests.harness import server as harness
+from tests.harness import strace, wire
 
 # Name → what strace calls them.
 CALLS = {

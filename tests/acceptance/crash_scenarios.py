@@ -12,8 +12,8 @@ import pathlib
 import signal
 import typing
 
-import server as harness
-import wire
+from tests.harness import server as harness
+from tests.harness import wire
 
 TOPIC = "sweep"
 PARTITIONS = 2

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Compares the results of the demo's processors with a Python model, for every key and window.
 
     demo.py [--only VARIANT,...] [--readers http,java,page] [--seed N] [--keep]
@@ -33,17 +33,12 @@ import sys
 import tempfile
 import threading
 
-import processing
-import results
-import window_model
-from processing import Report, harness, wait_for_http, wait_processed, wait_until
-
-sys.path.append(str(processing.TESTS / "clients" / "python"))
-from murmur2 import partition_of  # noqa: E402
-
-import datasets  # noqa: E402
-import deployments  # noqa: E402
-import feeding  # noqa: E402
+from tests.acceptance import processing, results, window_model
+from tests.acceptance.processing import Report, wait_for_http, wait_processed, wait_until
+from tests.feed import datasets, deployments, feeding
+from tests.harness import server as harness
+from tests.harness.api_client import Problem
+from tests.harness.murmur2 import partition_of
 
 HOUR, DAY = deployments.HOUR, deployments.DAY
 READERS = ("http", "java", "page")
@@ -472,7 +467,7 @@ def changelog(run):
 
 
 # Errors that abort a variant.
-FAILURES = (AssertionError, harness.ServerError, processing.Problem, results.ReadError, subprocess.SubprocessError)
+FAILURES = (AssertionError, harness.ServerError, Problem, results.ReadError, subprocess.SubprocessError)
 VARIANTS = {
     "model": model,
     "command": command,

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Tests disk failures and clock jumps on a node with two log directories.
 
 Only partitions on the failed disk may stop, and no acknowledged record may be lost. A node that cannot continue must
@@ -21,20 +21,13 @@ import shutil
 import subprocess
 import sys
 import time
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-import strace  # noqa: E402
-import wire  # noqa: E402
+from confluent_kafka import KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
-harness.use_venv()
-
-from confluent_kafka import KafkaException, Producer, TopicPartition  # noqa: E402
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType  # noqa: E402
-
-import acknowledged  # noqa: E402
-import mounts  # noqa: E402
+from tests.acceptance import acknowledged, mounts
+from tests.harness import server as harness
+from tests.harness import strace, wire
 
 PARTITIONS = 8
 IMAGE_BYTES = 64 << 20
@@ -187,13 +180,6 @@ class Node:
         folders = (folder.name.rsplit("-", 1) for folder in directory.iterdir() if folder.is_dir())
         return sorted(int(parts[1]) for parts in folders if len(parts) == 2 and parts[0] == topic)
 
-    def metric(self, name):
-        text = urllib.request.urlopen(f"{self.server.http}/metrics", timeout=WAIT_SECONDS).read().decode()
-        for line in text.splitlines():
-            if line.startswith(f"{name} "):
-                return float(line.split()[1])
-        raise RuntimeError(f"missing metric {name}")
-
     def configure(self, topic, changes):
         """`None` takes the topic's own value away."""
         entries = [
@@ -305,7 +291,7 @@ class Run:
             [f"t-{it}: {code}" for it in first if (code := node.produce("t", it))] + node.lost({("t", it) for it in first}),
         )
         self.new_partitions_lie_in_the_first(node, "after")
-        wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
+        wrong = [] if node.server.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
         self.check("the fault is reported", wrong + ([] if node.said("the log directory is offline") else ["the server log does not report it"]))
 
     def new_partitions_lie_in_the_first(self, node, topic):
@@ -428,9 +414,9 @@ def read_error(run):
     rest = {("t", it) for it in (*first, *second) if it != hurt}
     run.check("the rest is read", node.lost(rest) + (["no other partition exists"] if other == hurt else []))
     run.check("all partitions accept records, including the affected one", [f"t-{it}: {code}" for it in (hurt, other) if (code := node.produce("t", it))])
-    wrong = [] if node.metric("millstream_log_read_errors_total") >= 1 else ["the metric does not report it"]
+    wrong = [] if node.server.metric("millstream_log_read_errors_total") >= 1 else ["the metric does not report it"]
     wrong += [] if node.said("disk read failed") else ["the server log does not report it"]
-    wrong += [] if node.metric("millstream_log_directories_offline") == 0 else ["the directory is offline"]
+    wrong += [] if node.server.metric("millstream_log_directories_offline") == 0 else ["the directory is offline"]
     run.check("the fault is reported, and the directory stays", wrong)
     injected.stop()
     run.check("it is read again", node.lost({("t", hurt)}))
@@ -450,7 +436,7 @@ def read_only(run):
     run.check("all of it is read", node.lost())
     run.check("other partitions accept records", [f"t-{it}: {code}" for it in first if (code := node.produce("t", it))])
     run.new_partitions_lie_in_the_first(node, "after")
-    wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
+    wrong = [] if node.server.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
     run.check("the fault is reported", wrong)
     # A background task writes this line.
     harness.wait_for(lambda: node.said("no longer accepts records"), "the server log reports the fault")
@@ -513,7 +499,7 @@ def missing_at_start(run):
     )
     run.check("its partitions are not recreated", [] if node.within(node.directories[0], "t") == first else ["they were recreated"])
     run.new_partitions_lie_in_the_first(node, "after")
-    wrong = [] if node.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
+    wrong = [] if node.server.metric("millstream_log_directories_offline") == 1 else ["the metric does not report it"]
     run.check("the fault is reported", wrong + ([] if node.said("cannot be used and is offline") else ["the server log does not report it"]))
     disk.mounted.unlink()
     disk.mounted.mkdir()
@@ -609,7 +595,7 @@ def reserve(run):
     connection.close()
     run.check("records are refused clearly", [] if codes == {STORAGE_ERROR} else [f"{codes}"])
     run.check("the reserve is let go", [] if held.stat().st_blocks == 0 else ["it is held"])
-    run.check("the fault is reported", [] if node.metric("millstream_log_directories_full") == 1 else ["the metric does not report it"])
+    run.check("the fault is reported", [] if node.server.metric("millstream_log_directories_full") == 1 else ["the metric does not report it"])
     # What the reserve leaves is not for records.
     run.check("small records are refused as well", [] if node.produce("t", 0, 1) == STORAGE_ERROR else ["they are accepted"])
     run.check("reads still work", node.lost())
@@ -630,7 +616,7 @@ def reserve(run):
     connection.close()
     harness.wait_for(lambda: node.produce("t", 0, 1) == 0, "writes resume automatically")
     run.check("the reserve is held again", [] if held.stat().st_blocks * 512 >= 3 << 20 else ["no storage error"])
-    run.check("the recovery is reported", [] if node.metric("millstream_log_directories_full") == 0 else ["the metric does not report it"])
+    run.check("the recovery is reported", [] if node.server.metric("millstream_log_directories_full") == 0 else ["the metric does not report it"])
     run.check("nothing is lost", node.lost())
     run.no_panic(node)
 
@@ -689,7 +675,7 @@ def clock_jumps(run):
     for name, seconds in [("an hour ahead", HOUR), ("two days ahead", 48 * HOUR), ("two days back", -48 * HOUR), ("right", 0)]:
         clock.set(seconds)
         if seconds > 0:
-            harness.wait_for(lambda: node.metric("millstream_clock_doubted_seconds") > seconds - 60, "the clock is doubted")
+            harness.wait_for(lambda: node.server.metric("millstream_clock_doubted_seconds") > seconds - 60, "the clock is doubted")
         retention_runs()
         retention_runs()
         start = node.log_start("aged")
@@ -697,7 +683,7 @@ def clock_jumps(run):
         wrong = [] if generation() == 1 else ["the group has rebalanced"]
         wrong += [] if not node.said("fencing a broker") else ["the broker's session has ended"]
         run.check(f"groups and sessions continue when the clock is {name}", wrong + node.lost())
-    wrong = [] if node.metric("millstream_clock_doubted_seconds") == 0 else ["it is doubted"]
+    wrong = [] if node.server.metric("millstream_clock_doubted_seconds") == 0 else ["it is doubted"]
     run.check("a clock that is right again is believed", wrong)
     consumer.close()
     for end in [node.server.kill, node.server.stop]:
@@ -765,12 +751,12 @@ def future_timestamps(run):
     for _ in range(3):
         produce_at(node, "u", time.time() - 24 * HOUR)
     node.configure("u", {"retention.ms": str(HOUR * 1000)})
-    harness.wait_for(lambda: node.metric("millstream_retention_future_segments") == 1, "the retained segment is reported")
+    harness.wait_for(lambda: node.server.metric("millstream_retention_future_segments") == 1, "the retained segment is reported")
     run.check("it stays for as long as its time is allowed", [] if node.log_start("u") == 0 else ["it is gone"])
     run.check("the server log reports it", [] if node.said("record timestamps are in the future") else ["it does not"])
     node.configure("u", {"message.timestamp.after.max.ms": None})
     harness.wait_for(lambda: node.log_start("u") > 0, "it is deleted with the later segments")
-    harness.wait_for(lambda: node.metric("millstream_retention_future_segments") == 0, "nothing is reported any more")
+    harness.wait_for(lambda: node.server.metric("millstream_retention_future_segments") == 0, "nothing is reported any more")
     node.server.stop()
 
 

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Imports data directories from Apache Kafka 4.4.0 and exports them back.
 
     exchange.py [--only CASE,...] [--keep]
@@ -27,16 +27,7 @@ import tempfile
 import time
 import traceback
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(TESTS / "harness"))
-sys.path.insert(0, str(TESTS / "bench"))
-sys.path.append(str(TESTS / "cluster"))
-import server as harness  # noqa: E402
-
-harness.use_venv()
-import acknowledged  # noqa: E402
-import compacted  # noqa: E402
-from confluent_kafka import (  # noqa: E402
+from confluent_kafka import (
     OFFSET_BEGINNING,
     OFFSET_INVALID,
     Consumer,
@@ -45,10 +36,14 @@ from confluent_kafka import (  # noqa: E402
     Producer,
     TopicPartition,
 )
-from confluent_kafka.admin import AdminClient  # noqa: E402
-from steps.errors import Refused  # noqa: E402
-from steps.producers import both_clients  # noqa: E402
+from confluent_kafka.admin import AdminClient
 
+from tests.acceptance import acknowledged, compacted
+from tests.cluster.steps.errors import Refused
+from tests.cluster.steps.producers import both_clients
+from tests.harness import server as harness
+
+TESTS = pathlib.Path(__file__).resolve().parent.parent
 PEERS = TESTS / "peers" / "kafka"
 SECONDS_MAX = 300
 CODECS = ["gzip", "snappy", "lz4", "zstd"]

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Uses strace to check that appends are sequential and that reads use the page cache.
 
     file-io.py
@@ -15,10 +15,8 @@ import shutil
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-import strace  # noqa: E402
-import wire  # noqa: E402
+from tests.harness import server as harness
+from tests.harness import strace, wire
 
 TOPIC = "file-io"
 RECORDS = 200

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Uses strace to check that an acks=all response is sent only after its batch is on disk.
 
 Several connections produce batches of equal size to one partition, first one at a time, then with many in flight.
@@ -17,13 +17,9 @@ import sys
 import tempfile
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-
-harness.use_venv()
-import acknowledged  # noqa: E402
-import strace  # noqa: E402
-import wire  # noqa: E402
+from tests.acceptance import acknowledged
+from tests.harness import server as harness
+from tests.harness import strace, wire
 
 TOPIC = "fsync-order"
 CONNECTIONS = 4

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Fills the node's disk. Errors must be clear, no acknowledged record may be lost, and the node must recover.
 
 The data is on a small file system with filler files that are deleted to free space. Records are produced with acks=all
@@ -18,16 +18,11 @@ import pathlib
 import subprocess
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
+from confluent_kafka import KafkaError, KafkaException, Producer
+from confluent_kafka.admin import AdminClient, NewTopic
 
-harness.use_venv()
-
-from confluent_kafka import KafkaError, KafkaException, Producer  # noqa: E402
-from confluent_kafka.admin import AdminClient, NewTopic  # noqa: E402
-
-import acknowledged  # noqa: E402
-import mounts  # noqa: E402
+from tests.acceptance import acknowledged, mounts
+from tests.harness import server as harness
 
 TOPIC = "full"
 PARTITIONS = 3

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Sends wrong values in every length and count field of every request, to the broker and controller listeners.
 
 For each API version that a listener advertises, each length and count in the header, body, nested arrays and tagged
@@ -15,7 +15,6 @@ memory may grow by at most 32 MiB. Existing records must be intact afterwards an
 import argparse
 import collections
 import concurrent.futures
-import pathlib
 import shutil
 import socket
 import struct
@@ -23,12 +22,8 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-
-harness.use_venv()
-
-import hostile  # noqa: E402
+from tests.acceptance import hostile
+from tests.harness import server as harness
 
 PRODUCE, API_VERSIONS = 0, 18
 FIRST_WITH_ZSTD = 7

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Sends malformed frames to the broker and controller listeners, and checks that the node keeps working.
 
 The test first sends every version of every request as Kafka's classes encode it. Each response must be encodable. It
@@ -9,7 +9,6 @@ still create a topic, store a record and return it. Its peak memory may grow by 
 """
 
 import argparse
-import pathlib
 import random
 import shutil
 import socket
@@ -17,12 +16,8 @@ import struct
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-
-harness.use_venv()
-
-import hostile  # noqa: E402
+from tests.acceptance import hostile
+from tests.harness import server as harness
 
 GOLDEN = harness.ROOT / "server" / "protocol" / "golden"
 FRAMES = 10_000

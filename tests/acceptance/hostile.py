@@ -2,9 +2,10 @@
 
 import pathlib
 
-import acknowledged
 import confluent_kafka
 import confluent_kafka.admin
+
+from tests.acceptance import acknowledged
 
 GROWTH_KIB_MAX = 32 * 1024
 WAIT_SECONDS = 30

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Runs each of Apache Kafka's tools against Kafka and Millstream, and compares the output and the exit code.
 
     kafka-tools.py [--only SECTION,...] [--transcripts DIR]
@@ -24,12 +24,11 @@ import sys
 import tempfile
 import threading
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "harness"))
-import server as harness  # noqa: E402
-from cluster import until, until_equal  # noqa: E402
-from messages import Request  # noqa: E402
+from tests.harness import server as harness
+from tests.harness.cluster import until, until_equal
+from tests.harness.messages import Request
 
+HERE = pathlib.Path(__file__).resolve().parent
 DATA = HERE / "kafka-tools"
 PEER = harness.TESTS / "peers" / "kafka"
 CLASSES = dict(re.findall(r"\[([\w-]+)\]=(?:\$T\.)?(\S+)", (PEER / "tool").read_text()))

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Repeats kill -9 under load. Every acknowledged record must appear once, at its acknowledged offset.
 
 One idempotent producer with acks=all runs through all rounds. Each round waits for a random number of acknowledgements,
@@ -9,17 +9,13 @@ full after the last round.
 """
 
 import argparse
-import pathlib
 import random
 import shutil
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-
-harness.use_venv()
-import acknowledged  # noqa: E402
+from tests.acceptance import acknowledged
+from tests.harness import server as harness
 
 TOPIC = "kill9"
 PARTITIONS = 3

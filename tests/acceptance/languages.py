@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks that the plugin guide works in every language, and that all SDKs pass the same test files.
 
     languages.py [--only rust,javascript,python,go]
@@ -17,11 +17,11 @@ import sys
 import tempfile
 import time
 
-from processing import ROOT, Report, harness, wait_for_http
-
-import deployments  # noqa: E402
-import plugin_projects  # noqa: E402
-from plugin_projects import LANGUAGES, SOURCES, succeed  # noqa: E402
+from tests.acceptance.processing import ROOT, Report, wait_for_http
+from tests.feed import deployments
+from tests.harness import plugin_projects
+from tests.harness import server as harness
+from tests.harness.plugin_projects import LANGUAGES, SOURCES, succeed
 
 BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / "docs/processing/plugin-guide.md").read_text(), re.M | re.S)
 GUIDE_LANGUAGE = "--language python"

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Compares the `millstream log` commands with Apache Kafka's tool on the same files.
 
     log-tools.py [--only CASE,...]
@@ -19,13 +19,10 @@ import sys
 import tempfile
 import traceback
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 
-harness.use_venv()
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition  # noqa: E402
-
-import acknowledged  # noqa: E402
+from tests.acceptance import acknowledged
+from tests.harness import server as harness
 
 TOOL = harness.TESTS / "peers" / "kafka" / "tool"
 TOOL_SECONDS_MAX = 600

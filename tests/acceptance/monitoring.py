@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """The metrics count what clients send, and the example alerts and dashboard work with a real Prometheus.
 
 Requires prometheus and promtool. The test sends its own Kafka requests, so it knows every byte.
@@ -16,13 +16,12 @@ import tarfile
 import tempfile
 import traceback
 import urllib.parse
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness
-import wire
-from cluster import Cluster, until, until_equal
-from messages import Codec
+from tests.harness import server as harness
+from tests.harness import wire
+from tests.harness.cluster import Cluster, until, until_equal
+from tests.harness.http_api import Endpoint
+from tests.harness.messages import Codec
 
 EXAMPLES = harness.ROOT / "packaging" / "monitoring"
 MODULES = harness.TESTS / "released" / "7a3e414" / "plugins.tar.xz"
@@ -132,8 +131,7 @@ class Prometheus:
 
     def get(self, path):
         assert self.process.poll() is None, "Prometheus has exited"
-        with urllib.request.urlopen(f"http://{self.address}/api/v1/{path}", timeout=60) as response:
-            return json.load(response)["data"]
+        return Endpoint.at(f"http://{self.address}").get(path)["data"]
 
     def query(self, expression):
         return self.get("query?" + urllib.parse.urlencode({"query": expression}))["result"]

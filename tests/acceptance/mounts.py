@@ -12,10 +12,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
-import server as harness
-
-sys.path.append(str(harness.TESTS / "install"))
-import isolation  # noqa: E402
+from tests.install import isolation
 
 ISOLATED = "MILLSTREAM_MOUNTS_ISOLATED"
 

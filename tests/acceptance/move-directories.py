@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Moves partitions between log directories during reads, writes and kill -9.
 
 One idempotent producer with acks=all runs throughout. At the end the topic is compared with the acknowledged records.
@@ -19,22 +19,19 @@ import tempfile
 import time
 import traceback
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-
-harness.use_venv()
-from confluent_kafka import Consumer, TopicPartition  # noqa: E402
-from confluent_kafka.admin import (  # noqa: E402
+from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
     ConfigEntry,
-    ConfigSource,
     ConfigResource,
+    ConfigSource,
     ResourceType,
 )
 
-import acknowledged  # noqa: E402
-import wire  # noqa: E402
+from tests.acceptance import acknowledged
+from tests.harness import server as harness
+from tests.harness import wire
 
 TOOL = harness.TESTS / "peers" / "kafka" / "tool"
 TOPIC = "moving"

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks that ordinary Go works in a plugin: clocks, zones, random numbers, printing, panics and accumulators."""
 
 import collections
@@ -10,12 +10,12 @@ import subprocess
 import sys
 import tempfile
 
-from compiled_guests import SECRET, check_ordinary_code, check_simulated_clock, check_steps, deployed
-from processing import ROOT, Report, harness, wait_for_http, wait_processed, wait_until
-
-import deployments  # noqa: E402
-import plugin_projects  # noqa: E402
-from poison import records  # noqa: E402
+from tests.acceptance.compiled_guests import SECRET, check_ordinary_code, check_simulated_clock, check_steps, deployed
+from tests.acceptance.poison import records
+from tests.acceptance.processing import ROOT, Report, wait_for_http, wait_processed, wait_until
+from tests.feed import deployments
+from tests.harness import plugin_projects
+from tests.harness import server as harness
 
 SOURCES = pathlib.Path(__file__).resolve().with_suffix("")
 # Release 0.3.0, whose SDK does not tell the adapter when it can call the host.

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks that ordinary JavaScript and TypeScript give the same results in a plugin as under Node.
 
 It builds the programs in tests/cases/programs/javascript, five common libraries and each kind of plugin. It needs npm.
@@ -13,10 +13,9 @@ import subprocess
 import sys
 import tempfile
 
-from processing import ROOT, Report
-
-from plugin_projects import build, succeed, wasm  # noqa: E402
-from script_modules import SDK, module, run, run_file  # noqa: E402
+from tests.acceptance.processing import ROOT, Report
+from tests.harness.plugin_projects import build, succeed, wasm
+from tests.harness.script_modules import SDK, module, run, run_file
 
 PROGRAMS = ROOT / "tests/cases/programs/javascript"
 PACKAGES = ["lodash@4.18.1", "dayjs@1.11.23", "date-fns@4.4.0", "zod@4.6.7", "@msgpack/msgpack@3.1.3"]

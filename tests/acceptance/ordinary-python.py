@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks that ordinary Python works in plugins.
 
 The programs in tests/cases/programs/python were written without knowledge of the SDK. As plugins, they must give what
@@ -19,11 +19,12 @@ import time
 import zlib
 from collections import Counter
 
-from processing import ROOT, Problem, Report, harness, wait_for_http, wait_processed, wait_until
-
-import deployments  # noqa: E402
-import plugin_projects  # noqa: E402
-from plugin_projects import succeed  # noqa: E402
+from tests.acceptance.processing import ROOT, Report, wait_for_http, wait_processed, wait_until
+from tests.feed import deployments
+from tests.harness import plugin_projects
+from tests.harness import server as harness
+from tests.harness.api_client import Problem
+from tests.harness.plugin_projects import succeed
 
 PROGRAMS = {path.stem: path.read_text() for path in sorted((ROOT / "tests/cases/programs/python").glob("*.py"))}
 REQUIREMENTS = "python-dateutil\nPyYAML\npyparsing\n"

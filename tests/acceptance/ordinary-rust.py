@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks that ordinary Rust works in a plugin, with common crates and their default features. Needs the target wasm32-wasip2."""
 
 import pathlib
@@ -7,10 +7,9 @@ import subprocess
 import sys
 import tempfile
 
-from compiled_guests import check_ordinary_code, check_simulated_clock, deployed
-from processing import Report
-
-import plugin_projects  # noqa: E402
+from tests.acceptance.compiled_guests import check_ordinary_code, check_simulated_clock, deployed
+from tests.acceptance.processing import Report
+from tests.harness import plugin_projects
 
 SOURCE = pathlib.Path(__file__).resolve().with_suffix("") / "commands.rs"
 TARGET = "wasm32-wasip2"

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Runs `wasm test` on the Rust examples with every file in plugins/cases, and checks how it reports failures.
 
     plugin-tests.py
@@ -10,10 +10,9 @@ import pathlib
 import sys
 import tempfile
 
-import processing
-from processing import PLUGINS, ROOT, Report
-
-from plugin_projects import wasm  # noqa: E402
+from tests.acceptance import processing
+from tests.acceptance.processing import PLUGINS, ROOT, Report
+from tests.harness.plugin_projects import wasm
 
 FILTER = "deployment: {config: {text: a}}\ntests: [{name: it, %s}]"
 WINDOWED = "deployment: {window: {type: tumbling, size_ms: 10}}\ntests: [{name: it, %s}]"

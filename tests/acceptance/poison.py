@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Sends one bad row among 512. Expects 511 results and one dead letter with the right reason.
 
     poison.py [--seed N] [--keep]
@@ -16,10 +16,11 @@ import subprocess
 import sys
 import tempfile
 
-import processing
-from processing import Problem, Report, harness, wait_for_http, wait_processed, wait_until
-
-import deployments  # noqa: E402
+from tests.acceptance import processing
+from tests.acceptance.processing import Report, wait_for_http, wait_processed, wait_until
+from tests.feed import deployments
+from tests.harness import server as harness
+from tests.harness.api_client import Problem
 
 ROWS = 512
 TIME = 1_000_000_000_000

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Simulates power loss under load. Every acknowledged record must appear once, at its acknowledged offset.
 
 The data is on an ext4 image, mounted so that only explicit syncs commit. Each round kills the server, copies the image
@@ -16,14 +16,9 @@ import random
 import sys
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-
-harness.use_venv()
-sys.path.append(str(harness.TESTS / "chaos"))
-import acknowledged  # noqa: E402
-import mounts  # noqa: E402
-from machines import Disk  # noqa: E402
+from tests.acceptance import acknowledged, mounts
+from tests.chaos.machines import Disk
+from tests.harness import server as harness
 
 TOPIC = "power-loss"
 PARTITIONS = 3

@@ -2,15 +2,12 @@
 
 import pathlib
 import subprocess
-import sys
+
+from tests.harness import server as harness
+from tests.harness.api_client import ApiClient, Unreachable
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 ROOT = TESTS.parent
-sys.path[:0] = [str(TESTS / "harness"), str(TESTS / "feed")]
-
-import server as harness  # noqa: E402
-from api_client import ApiClient, Problem, Unreachable  # noqa: E402, F401 (the tests import Problem from here)
-
 PLUGINS = ROOT / "target" / "plugins"
 WAIT_SECONDS_MAX = 300
 

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Windowed processors in a node: restarts, kill -9, lost stores, poison rows, pauses, new versions, deletions.
 
 The test writes module and deployment records directly, bypassing the gateway, and reads the results from topics. The
@@ -18,15 +18,12 @@ import shutil
 import sys
 import tempfile
 import time
-import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
-harness.use_venv()
-import acknowledged  # noqa: E402
-from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
-from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic  # noqa: E402
+from tests.acceptance import acknowledged
+from tests.harness import server as harness
 
 MODULES_TOPIC = "__millstream_plugins"
 DEPLOYMENTS_TOPIC = "__millstream_deployments"
@@ -126,24 +123,15 @@ class Node:
         deployment.update(changes)
         self.send(DEPLOYMENTS_TOPIC, [(f"processor/{name}", json.dumps(deployment))])
 
-    def http(self, method, path, body=None, content_type="application/json"):
-        """Returns the JSON body of an HTTP response, or `None` if it has no body."""
-        request = urllib.request.Request(
-            self.server.http + path, data=body, method=method, headers={"content-type": content_type}
-        )
-        with urllib.request.urlopen(request, timeout=WAIT_SECONDS) as answer:
-            text = answer.read()
-        return json.loads(text) if text else None
-
     def await_status(self, name, **expected):
         """Waits until the processor's first task has the expected fields, and returns the processor's status."""
         path = f"/api/v1/processors/{name}/status"
 
         def holds():
-            return any(expected.items() <= task.items() for task in self.http("GET", path)["tasks"][:1])
+            return any(expected.items() <= task.items() for task in self.server.api("GET", path)["tasks"][:1])
 
         harness.wait_for(holds, f"{name} has {expected}", WAIT_SECONDS)
-        return self.http("GET", path)
+        return self.server.api("GET", path)
 
     def undeploy(self, name):
         self.send(DEPLOYMENTS_TOPIC, [(f"processor/{name}", None)])
@@ -265,8 +253,7 @@ def a_crash_repeats_the_results_since_the_last_commit(node):
 
 def a_changelog_that_refuses_commits_stops_the_task_until_it_is_resumed(node):
     def limit(size):
-        change = json.dumps({"configs": {"max.message.bytes": size}}).encode()
-        node.http("PATCH", "/api/v1/topics/u-changelog/configs", change)
+        node.server.api("PATCH", "/api/v1/topics/u-changelog/configs", {"configs": {"max.message.bytes": size}})
 
     node.create("u-in", 1)
     node.deploy("u", module=node.upload("window-aggregates"))
@@ -277,7 +264,7 @@ def a_changelog_that_refuses_commits_stops_the_task_until_it_is_resumed(node):
     assert "max.message.bytes" in task["reason"], task
     assert len(node.read("u-out")) <= 300, "results were repeated"
     limit(1 << 20)
-    node.http("POST", "/api/v1/processors/u/resume", b"{}")
+    node.server.api("POST", "/api/v1/processors/u/resume", {})
     node.await_status("u", state="running", processed=300)
 
 
@@ -504,35 +491,35 @@ def damaged_uploads_are_refused_and_lost_modules_come_back(node):
 def plugins_stay_with_the_topic_they_were_bound_to(node):
     """Deleting a topic through either API detaches its plugins and frees the module. A recreated topic has none."""
     module = (plugins_folder() / "json-binary-serde.wasm").read_bytes()
-    uploaded = node.http("POST", "/api/v1/modules", module, "application/wasm")
+    uploaded = node.server.api("POST", "/api/v1/modules", module)
     digest = uploaded["sha256"]
     node.create("p", 1)
-    node.http("PUT", "/api/v1/topics/p/plugins", json.dumps({"value_serde": digest}).encode())
-    assert node.http("GET", "/api/v1/topics/p/plugins")["value_serde"] == digest
+    node.server.api("PUT", "/api/v1/topics/p/plugins", {"value_serde": digest})
+    assert node.server.api("GET", "/api/v1/topics/p/plugins")["value_serde"] == digest
     node.server.stop()
     node.server.start()
     node.connect()
     harness.wait_for(
-        lambda: "value_serde" in node.http("GET", "/api/v1/topics/p/plugins"), "the binding is there again", WAIT_SECONDS
+        lambda: "value_serde" in node.server.api("GET", "/api/v1/topics/p/plugins"), "the binding is there again", WAIT_SECONDS
     )
     node.delete("p")
     node.create("p", 1)
-    assert "value_serde" not in node.http("GET", "/api/v1/topics/p/plugins")
-    node.http("POST", "/api/v1/topics/p/records", b'{"records":[{"value":{"a":1}}]}')
+    assert "value_serde" not in node.server.api("GET", "/api/v1/topics/p/plugins")
+    node.server.api("POST", "/api/v1/topics/p/records", {"records": [{"value": {"a": 1}}]})
     assert [message.value() for message in node.read("p")] == [b'{"a":1}']
-    node.http("DELETE", f"/api/v1/modules/{digest}")
+    node.server.api("DELETE", f"/api/v1/modules/{digest}")
 
 
 def a_row_from_the_future_is_rejected_and_closes_no_window(node):
     node.create("a-in", 1)
     module = (plugins_folder() / "delay-statistics.wasm").read_bytes()
     spec = {
-        "module": node.http("POST", "/api/v1/modules", module, "application/wasm")["sha256"],
+        "module": node.server.api("POST", "/api/v1/modules", module)["sha256"],
         "input": "a-in", "from": "earliest", "output": "a-out", "emit": "update", "config": {"time_field": "at"},
         "window": {"type": "tumbling", "size_ms": MINUTE, "grace_ms": 0},
     }
     node.create("a-out", 1)
-    node.http("PUT", "/api/v1/processors/a", json.dumps(spec).encode())
+    node.server.api("PUT", "/api/v1/processors/a", spec)
     node.send("a-in", [("k", '{"delay": 9, "at": "9999-01-01T00:00:00Z"}')])
     node.await_status("a", state="rejecting", future_rows=1, stream_time=None)
     node.server.stop()
@@ -574,12 +561,12 @@ def a_restore_fails_only_if_it_needs_deleted_changelog_records(node):
     status = node.await_status("a", state="stopped")
     assert status["state"] == "failed" and "a-changelog" in status["tasks"][0]["reason"], status
     # The remedy that the reason names.
-    node.http("DELETE", "/api/v1/processors/a")
+    node.server.api("DELETE", "/api/v1/processors/a")
     spec = {
         "module": module, "input": "a-in", "from": "earliest", "output": "a-out", "emit": "update",
         "config": {"aggregate": "count"}, "window": {"type": "tumbling", "size_ms": MINUTE, "grace_ms": 0},
     }
-    node.http("PUT", "/api/v1/processors/a", json.dumps(spec).encode())
+    node.server.api("PUT", "/api/v1/processors/a", spec)
     node.send("a-in", [("k", "1")])
     node.await_latest("a-out", {("k", START): 2, ("m", START): 1})
 
@@ -652,7 +639,7 @@ def grouping_several_partitions_by_another_key_logs_one_warning(node):
         for count, key in enumerate(("Oslo", "k", "m"), start=1):
             node.send(f"{name}-in", [(key, '{"city": "Oslo"}')])
             node.await_latest(f"{name}-out", {("Oslo", START): count})
-            entries = node.http("GET", f"/api/v1/processors/{name}/logs")["entries"]
+            entries = node.server.api("GET", f"/api/v1/processors/{name}/logs")["entries"]
             warnings.append(sum("results may be partial" in entry["message"] for entry in entries))
         assert warnings == expected, (name, warnings)
 

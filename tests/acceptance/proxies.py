@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """The UI, the live view and the HTTP API work from another host, behind nginx under a path, and through a forwarded port.
 
 The test runs in two network namespaces of its own, joined by a veth pair, so its fixed addresses and ports are always free:
@@ -18,8 +18,7 @@ import sys
 import tempfile
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness
+from tests.harness import server as harness
 
 INSIDE = "--inside-namespace"
 CLIENT_ADDRESS = "192.0.2.1"

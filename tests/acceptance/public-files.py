@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Loads public files with `topic load` and no options, and compares the topics with what DuckDB reads.
 
     tests/acceptance/public-files.py [WORD]
@@ -9,15 +9,12 @@ many, and each column of numbers must have the same sum. In CSV, each text must 
 
 import json
 import math
-import pathlib
 import subprocess
 import sys
 import tempfile
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in ("harness", "feed")]
-import datasets  # noqa: E402
-import public_files  # noqa: E402
-import server  # noqa: E402
+from tests.feed import datasets, public_files
+from tests.harness import server
 
 SECONDS_MAX = 900
 NUMERIC = {"BIGINT", "UBIGINT", "HUGEINT", "DOUBLE"}

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures start-up time per GiB of log that must be recovered.
 
     restart-time.py [--mib N] [--rounds N]
@@ -10,23 +10,17 @@ second or more.
 """
 
 import argparse
-import pathlib
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(TESTS / "harness"))
-sys.path.insert(0, str(TESTS / "bench"))
-import measure  # noqa: E402
-import server as harness  # noqa: E402
+from confluent_kafka import Producer
 
-harness.use_venv()
-from confluent_kafka import Producer  # noqa: E402
-
-import acknowledged  # noqa: E402
+from tests.acceptance import acknowledged
+from tests.bench import measure
+from tests.harness import server as harness
 
 SECONDS_A_GIB_MAX = 1.0
 RECORD_BYTES = 100

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks a node's state after a stop, a kill, or damage to files that it can rebuild.
 
     restart.py [--server millstream|kafka] [--only CASE,...]
@@ -8,21 +8,17 @@ The first case fills the node and always runs.
 
 import argparse
 import json
-import pathlib
 import shutil
 import sys
 import tempfile
 import time
 import traceback
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
-harness.use_venv()
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition  # noqa: E402
-from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType  # noqa: E402
-
-import acknowledged  # noqa: E402
+from tests.acceptance import acknowledged
+from tests.harness import server as harness
 
 TOPIC = "kept"
 GROUP = "keeper"

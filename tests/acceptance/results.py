@@ -7,12 +7,9 @@ web UI shows only the last result of each window, and its partition is None.
 import json
 import pathlib
 import subprocess
-import sys
 import urllib.parse
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(TESTS / "feed"))
-
 RECORDS_PER_READ = 10_000
 JAVA_SECONDS_MAX = 600
 PAGE_SECONDS_MAX = 1800

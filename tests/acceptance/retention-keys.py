@@ -1,22 +1,18 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks the precedence of the `log.retention.*` defaults: milliseconds, then minutes, then hours.
 
     retention-keys.py [--server millstream|kafka]
 """
 
 import argparse
-import pathlib
 import shutil
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
+from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
-harness.use_venv()
-from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType  # noqa: E402
-
-import acknowledged  # noqa: E402
+from tests.acceptance import acknowledged
+from tests.harness import server as harness
 
 HOURS, MINUTES, MILLIS = "log.retention.hours", "log.retention.minutes", "log.retention.ms"
 EXPECTATIONS = [

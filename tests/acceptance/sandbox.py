@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Runs misbehaving plugins, built and as scripts, one at a time, beside a producer and a healthy processor. It needs an idle machine.
 
     sandbox.py [--seconds N] [--rounds N] [--only NAME,...]
@@ -23,11 +23,12 @@ import sys
 import tempfile
 import time
 
-import processing
-from processing import Problem, Unreachable, harness, status, wait_for_http, wait_processed
-
-import deployments  # noqa: E402
-import wire  # noqa: E402
+from tests.acceptance import processing
+from tests.acceptance.processing import status, wait_for_http, wait_processed
+from tests.feed import deployments
+from tests.harness import server as harness
+from tests.harness import wire
+from tests.harness.api_client import Problem, Unreachable
 
 RATIO_MAX = 2
 # The allocator keeps some freed memory.

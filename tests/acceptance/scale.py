@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Times a node with large logs and many partitions. Some limits are relative to Apache Kafka.
 
     scale.py [--only recovery,open,create,restart,slow-sync] [--partitions 10000] [--gib 4] [--slow-partitions 1000]
@@ -25,16 +25,11 @@ import sys
 import tempfile
 import time
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(TESTS / "harness"))
-sys.path.insert(0, str(TESTS / "bench"))
-import measure  # noqa: E402
-import server as harness  # noqa: E402
+import confluent_kafka
 
-harness.use_venv()
-import confluent_kafka  # noqa: E402
-
-import many  # noqa: E402
+from tests.bench import measure
+from tests.harness import many
+from tests.harness import server as harness
 
 RECOVERY_SECONDS_MAX = 4.0
 OPEN_SECONDS_MAX = 3.0

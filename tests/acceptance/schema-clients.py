@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Unmodified schema registry clients and the HTTP APIs read each other's records, in Avro, Protobuf and JSON Schema.
 
     schema-clients.py
@@ -12,12 +12,11 @@ import pathlib
 import subprocess
 import sys
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path += [str(TESTS / "harness"), str(TESTS / "clients/http")]
-import api  # noqa: E402
-from registry import BY_SCHEMA, ask, equal, get, record, text_of, versions  # noqa: E402
-from rest_proxy import media, stream, v2  # noqa: E402
+from tests.clients.http import api
+from tests.clients.http.registry import BY_SCHEMA, ask, equal, get, record, text_of, versions
+from tests.clients.http.rest_proxy import media, stream, v2
 
+TESTS = pathlib.Path(__file__).resolve().parent.parent
 SOURCES, BUILT = TESTS / "acceptance/schema-clients", TESTS / ".cache/schema-clients"
 CLIENT_SECONDS_MAX = 120
 CLIENTS = {

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Exceeds each limit of docs/guides/schemas.md, and checks that a node with little memory refuses and keeps working.
 
     schema-limits.py [CASE...]
@@ -19,15 +19,26 @@ import tempfile
 import time
 import traceback
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path += [str(TESTS / "harness"), str(TESTS / "clients/http"), str(TESTS / "bench")]
-import api  # noqa: E402
-import server as harness  # noqa: E402
-import wire  # noqa: E402
-from measure import resident_mebibytes  # noqa: E402
-from messages import Request, unsigned_varint  # noqa: E402
-from registry import BY_SCHEMA, TRIP, TRIPS, ask, candidate, equal, fails, framed, record, reference, register, versions  # noqa: E402
-from rest_proxy import unique  # noqa: E402
+from tests.bench.measure import resident_mebibytes
+from tests.clients.http import api
+from tests.clients.http.registry import (
+    BY_SCHEMA,
+    TRIP,
+    TRIPS,
+    ask,
+    candidate,
+    equal,
+    fails,
+    framed,
+    record,
+    reference,
+    register,
+    versions,
+)
+from tests.clients.http.rest_proxy import unique
+from tests.harness import server as harness
+from tests.harness import wire
+from tests.harness.messages import Request, unsigned_varint
 
 MIB = 1 << 20
 # The cap also counts stacks and other pages that are never used. The number of threads depends on the machine.

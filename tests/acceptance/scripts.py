@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Tests the committed JavaScript interpreter: module syntax, errors, globals, accumulators and the step `script`.
 
 It needs neither npm nor a node. Node gives the expected results of tests/cases/programs/expressions.txt.
@@ -12,9 +12,8 @@ import subprocess
 import sys
 import tempfile
 
-from processing import ROOT, Report
-
-from script_modules import SDK, module, run, run_file  # noqa: E402
+from tests.acceptance.processing import ROOT, Report
+from tests.harness.script_modules import SDK, module, run, run_file
 
 STATELESS = {"state": False, "expire_after_ms": None}
 STATEFUL = {"state": True, "expire_after_ms": None}

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Stops a node cleanly under load. Every stored batch must be acknowledged, so that no producer resends one.
 
 A producer snapshot keeps only the last batch of each producer. If five stored batches were resent, four would not be
@@ -9,7 +9,6 @@ log must hold exactly as many records as were acknowledged.
 """
 
 import argparse
-import pathlib
 import random
 import shutil
 import sys
@@ -17,9 +16,8 @@ import tempfile
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-import wire  # noqa: E402
+from tests.harness import server as harness
+from tests.harness import wire
 
 TOPIC = "stopped"
 CONNECTIONS = 4

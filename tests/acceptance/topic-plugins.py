@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks that a partitioner and a serde give the same partitions and bytes in every language, and for every writer.
 
     topic-plugins.py [LANGUAGE...]
@@ -15,11 +15,11 @@ import sys
 import tempfile
 import zlib
 
-from processing import Report, harness, wait_for_http
-
-import deployments  # noqa: E402
-import plugin_projects  # noqa: E402
-from plugin_projects import LANGUAGES, succeed  # noqa: E402
+from tests.acceptance.processing import Report, wait_for_http
+from tests.feed import deployments
+from tests.harness import plugin_projects
+from tests.harness import server as harness
+from tests.harness.plugin_projects import LANGUAGES, succeed
 
 PARTITIONS = 7
 DEDICATED = ["3", "11"]

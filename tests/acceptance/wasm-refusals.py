@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks that the HTTP API and the command line reject invalid modules with a reason and store nothing.
 
     wasm-refusals.py
@@ -8,7 +8,6 @@ kind and an oversized module.
 """
 
 import hashlib
-import http.client
 import os
 import pathlib
 import shutil
@@ -16,10 +15,11 @@ import subprocess
 import sys
 import tempfile
 
-import processing
-from processing import Problem, Report, harness, wait_for_http
-
-import deployments  # noqa: E402
+from tests.acceptance import processing
+from tests.acceptance.processing import Report, wait_for_http
+from tests.feed import deployments
+from tests.harness import server as harness
+from tests.harness.api_client import Problem
 
 CORE_MODULE = b"\0asm\x01\0\0\0"
 COMPONENT = b"\0asm\x0d\0\x01\0"
@@ -73,7 +73,7 @@ def refused_by_command_line(server, path, words):
 
 def too_large(server):
     """The API must respond without reading the body."""
-    connection = http.client.HTTPConnection(server.http.removeprefix("http://"), timeout=120)
+    connection = server.http_connection()
     connection.putrequest("POST", "/api/v1/modules")
     connection.putheader("content-type", "application/wasm")
     connection.putheader("content-length", str(MODULE_BYTES_MAX + 1))

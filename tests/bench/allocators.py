@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Compares the CPU time and memory of builds that differ in their allocator.
 
 Each candidate is NAME=BINARY, or NAME=BINARY:LIBRARY to preload an allocator into a build that uses the system's.
@@ -14,13 +14,12 @@ import sys
 import tempfile
 import time
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path[:0] = [str(TESTS / "harness"), str(TESTS / "feed")]
-import deployments  # noqa: E402
-import measure  # noqa: E402
-import server as harness  # noqa: E402
-from api_client import ApiClient  # noqa: E402
+from tests.bench import measure
+from tests.feed import deployments
+from tests.harness import server as harness
+from tests.harness.api_client import ApiClient
 
+TESTS = pathlib.Path(__file__).resolve().parent.parent
 KEYS = 10_000
 HTTP_REQUESTS = 50
 KAFKA_RECORDS = 1_000_000
@@ -68,7 +67,6 @@ def run(candidate):
 
 
 def main():
-    harness.use_venv()
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("candidates", nargs="+")
     parser.add_argument("--rounds", type=int, default=3)

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Benchmarks Millstream and Apache Kafka 4.4.0 on this machine, in one run: `cargo xtask bench`.
 
     bench.py [--rounds 3] [--only produce,consume,latency,start,slow-sync,validation,log] [--slow-sync MS] [--quick]
@@ -27,30 +27,30 @@ import sys
 import tempfile
 import time
 
-import sides
-from sides import harness
+from confluent_kafka import KafkaException, libversion
 
-harness.use_venv()
-from confluent_kafka import KafkaException, libversion  # noqa: E402
-
-import cells  # noqa: E402
-import clients  # noqa: E402
-import cluster_cells  # noqa: E402
-import cluster_report  # noqa: E402
-import clusters  # noqa: E402
-import exactly_once  # noqa: E402
-import measure  # noqa: E402
-import overview  # noqa: E402
-import pipelines  # noqa: E402
-import report  # noqa: E402
-import rest  # noqa: E402
-import search  # noqa: E402
-import spread  # noqa: E402
-import tls  # noqa: E402
-import transactions  # noqa: E402
-import transforms  # noqa: E402
-import windows  # noqa: E402
-from one_node import running  # noqa: E402
+from tests.bench import (
+    cells,
+    clients,
+    cluster_cells,
+    cluster_report,
+    clusters,
+    exactly_once,
+    measure,
+    overview,
+    pipelines,
+    report,
+    rest,
+    search,
+    sides,
+    spread,
+    tls,
+    transactions,
+    transforms,
+    windows,
+)
+from tests.bench.one_node import running
+from tests.harness import server as harness
 
 # These sections start their own servers and make their own tables.
 SEPARATE_SECTIONS = {

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Fails if a produce request or a windowed count takes more instructions than its budget. Needs valgrind.
 
 The budgets are for the binary of `.ci/build` on x86-64. Only the functions in COUNTED and their callees count, and the client waits
@@ -7,16 +7,14 @@ for each result. The counts therefore depend neither on timers nor on the speed 
 
 import contextlib
 import itertools
-import json
 import platform
 import subprocess
 import sys
 import tempfile
 
-import cost
-from sides import harness
-
-import wire
+from tests.bench import cost
+from tests.harness import server as harness
+from tests.harness import wire
 
 # Instructions per request, and per record for the count. A change that lowers a count lowers its budget too.
 BUDGETS = {"produce, 1 record": 33_000, "produce, 150 records": 57_000, "windowed count": 9_500}
@@ -55,7 +53,7 @@ def prepare(node):
     for topic in ("plain", "events", "counts"):
         node.api("POST", "topics", {"name": topic, "partitions": 1, "configs": {"retention.ms": "-1"}})
     processor = {
-        "module": json.loads(node.api("POST", "modules", cost.MODULE.read_bytes()))["sha256"], "config": {"aggregate": "count"},
+        "module": node.api("POST", "modules", cost.MODULE.read_bytes())["sha256"], "config": {"aggregate": "count"},
         "input": "events", "from": "earliest", "output": "counts", "commit_interval_ms": 0,
         "window": {"type": "tumbling", "size_ms": WINDOW_MS, "grace_ms": 0}, "emit": "final",
     }  # fmt: skip

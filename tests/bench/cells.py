@@ -3,9 +3,7 @@
 import dataclasses
 import time
 
-import clients
-import measure
-import sides
+from tests.bench import clients, measure, sides
 
 KIB = 1024
 SECTIONS = ("produce", "consume", "latency", "start", "slow-sync", "validation", "log")
@@ -191,7 +189,7 @@ class SlowSync:
 
     def measure(self, bench):
         # Here, because it needs a client's library: all else of this file is read without.
-        import many
+        from tests.harness import many
 
         topics = many.topics_of(self.partitions)
         many.create(bench.server, topics)

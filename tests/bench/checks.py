@@ -1,4 +1,4 @@
-"""Tests the report's calculations and the parsers of client output: `python3 checks.py`.
+"""Tests the report's calculations and the parsers of client output: `tests/python tests/bench/checks.py`.
 
 Standard library only: no broker, no client.
 """
@@ -6,17 +6,19 @@ Standard library only: no broker, no client.
 import unittest
 from xml.etree import ElementTree
 
-import cells
-import clients
-import cluster_cells
-import cluster_report
-import exactly_once
-import overview
-import report
-import rest
-import sides
-import transactions
-import windows
+from tests.bench import (
+    cells,
+    clients,
+    cluster_cells,
+    cluster_report,
+    exactly_once,
+    overview,
+    report,
+    rest,
+    sides,
+    transactions,
+    windows,
+)
 
 FSYNC, REPLICATED, KAFKA_FSYNC, KAFKA = sides.SIDES
 DELIVERED = (

@@ -13,7 +13,7 @@ import subprocess
 import sys
 import time
 
-import measure
+from tests.bench import measure
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 LIBRDKAFKA = TESTS / ".cache" / "librdkafka"

@@ -4,14 +4,9 @@ import dataclasses
 import itertools
 import time
 
-import cells
-import clients
-import cluster_clients
-import clusters
-import measure
-import sides
-from cells import KIB
-from clusters import NODE_IDS
+from tests.bench import cells, clients, cluster_clients, clusters, measure, sides
+from tests.bench.cells import KIB
+from tests.bench.clusters import NODE_IDS
 
 FAILOVER_ROUNDS = 20
 CONTROLLER_TOPICS, CONTROLLER_PARTITIONS_PER_TOPIC = 10, 1_000

@@ -10,10 +10,9 @@ import socket
 import struct
 import time
 
-import clients
-import clusters
-import wire
-from messages import Codec
+from tests.bench import clients, clusters
+from tests.harness import wire
+from tests.harness.messages import Codec
 
 CONNECTIONS_PER_PARTITION = 2
 # The default of Kafka's producer.
@@ -111,7 +110,8 @@ def stall_seconds(bootstrap, topic, kill):
     """
     # Imported here, so that checks.py runs without the client's library.
     import confluent_kafka
-    import many
+
+    from tests.harness import many
 
     settings = {"bootstrap.servers": bootstrap, "acks": "all", "enable.idempotence": True, "linger.ms": 0}
     producer = confluent_kafka.Producer(many.quiet(settings))

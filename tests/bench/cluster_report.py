@@ -2,9 +2,9 @@
 
 import statistics
 
-import sides
-from cluster_cells import REPLICATION, REPLICATION_LEADERS, ControllerFailover, Failover, Replication
-from report import MISSING, Group, name, number, ratio_text, table, verdict
+from tests.bench import sides
+from tests.bench.cluster_cells import REPLICATION, REPLICATION_LEADERS, ControllerFailover, Failover, Replication
+from tests.bench.report import MISSING, Group, name, number, ratio_text, table, verdict
 
 STALL_MEDIAN_SECONDS_MAX = 3
 STALL_WORST_RATIO_MAX = 0.35

@@ -9,11 +9,10 @@ import pathlib
 import subprocess
 import tempfile
 
-from sides import harness
-
-import cluster
-import measure
-from messages import Request
+from tests.bench import measure
+from tests.harness import cluster
+from tests.harness import server as harness
+from tests.harness.messages import Request
 
 NODE_IDS = (1, 2, 3)
 SETTINGS = {"min.insync.replicas": 2, "log.segment.delete.delay.ms": 100}

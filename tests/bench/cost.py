@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Compares what two builds of the node spend on the same work. Small differences show in the counts, not in the CPU time.
 
     tests/bench/cost.py OLD NEW                   CPU seconds and system calls (needs perf)
@@ -26,10 +26,10 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 
-import measure
-from clients import CLIENT_SECONDS_MAX, SETTLE_SECONDS, TESTS, ClientError
-from http_node import HttpNode
-from sides import harness
+from tests.bench import measure
+from tests.bench.clients import CLIENT_SECONDS_MAX, SETTLE_SECONDS, TESTS, ClientError
+from tests.bench.http_node import HttpNode
+from tests.harness import server as harness
 
 PYTHON = TESTS / ".cache" / "venv" / "bin" / "python"
 MODULE = harness.ROOT / "demo" / "window-aggregates.wasm"
@@ -155,7 +155,7 @@ def one_round(binary: str, records: int, counts_instructions: bool) -> Iterator[
             yield "REST produce", meter(node, lambda: produce_by_rest(node, "rest", records // 10))
             yield "REST consume", meter(node, lambda: consume_by_rest(node, "rest", records // 10))
             yield "module upload", meter(node, lambda: uploaded.append(node.api("POST", "modules", MODULE.read_bytes())))
-            module = json.loads(uploaded[0])["sha256"]
+            module = uploaded[0]["sha256"]
             yield "windowed count", meter(node, lambda: count(node, module, "idempotent", records))
         finally:
             node.kill()

@@ -7,7 +7,6 @@ closes is opened again. Other callers try wrong passwords without a pause.
 import base64
 import collections
 import contextlib
-import http.client
 import itertools
 import secrets
 import selectors
@@ -17,8 +16,8 @@ import struct
 import sys
 import threading
 
-import sides  # noqa: F401 (it puts the harness on the path)
-from messages import Codec
+from tests.harness.http_api import Endpoint
+from tests.harness.messages import Codec
 
 CONNECTIONS, GUESSERS = 10_000, 8
 SASL_AUTHENTICATION_FAILED = 58
@@ -56,10 +55,9 @@ def guess_scram(address):
 
 
 def guess_basic(address):
-    with contextlib.closing(http.client.HTTPSConnection(address, context=TLS)) as node:
-        login = base64.b64encode(f"ada:{secrets.token_hex(8)}".encode()).decode()
-        node.request("GET", "/api/v1/topics", headers={"authorization": f"Basic {login}"})
-        assert node.getresponse().status == 401
+    login = base64.b64encode(f"ada:{secrets.token_hex(8)}".encode()).decode()
+    node = Endpoint.at(f"https://{address}", context=TLS, headers={"authorization": f"Basic {login}"})
+    assert node.status("GET", "topics") == 401
 
 
 def keep_guessing(guess, address):

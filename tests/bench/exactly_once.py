@@ -2,9 +2,18 @@
 
 import dataclasses
 
-import windows
-from report import Group, ratio_text, ratio_verdict, table
-from windows import AT_LEAST_ONCE, CURRENT, EXACTLY_ONCE, FEW_KEYS, MANY_KEYS, METRICS, STREAMS, STREAMS_EMIT
+from tests.bench import windows
+from tests.bench.report import Group, ratio_text, ratio_verdict, table
+from tests.bench.windows import (
+    AT_LEAST_ONCE,
+    CURRENT,
+    EXACTLY_ONCE,
+    FEW_KEYS,
+    MANY_KEYS,
+    METRICS,
+    STREAMS,
+    STREAMS_EMIT,
+)
 
 # With fewer records, the start of a processor would hide the difference between the guarantees.
 QUICK_RECORDS = 2_000_000

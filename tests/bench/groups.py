@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures beside Kafka: a join with the consumer protocol, an idle consumer of many partitions, and a queue.
 
     tests/bench/groups.py [--quick] [join] [idle] [queue]
@@ -13,11 +13,11 @@ import statistics
 import subprocess
 import sys
 
-import sides
-from clients import go_load
-from report import ratio_verdict
-from sides import harness
-from transactions import running
+from tests.bench import sides
+from tests.bench.clients import go_load
+from tests.bench.report import ratio_verdict
+from tests.bench.transactions import running
+from tests.harness import server as harness
 
 IS_QUICK = "--quick" in sys.argv
 MEMBERS, GROUP_PARTITIONS, JOINS = (10, 100, 2) if IS_QUICK else (100, 1000, 5)

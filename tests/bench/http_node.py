@@ -1,19 +1,20 @@
 """A node for the sections that use the HTTP API."""
 
 import contextlib
-import http.client
-import json
 import os
 import tempfile
 
-from clients import CLIENT_SECONDS_MAX, ClientError
-from sides import REPLICATED, Side, harness
+from tests.bench.clients import CLIENT_SECONDS_MAX
+from tests.bench.sides import REPLICATED, Side
+from tests.harness import server as harness
 
 # The second has the durability of Kafka's defaults. It runs only the cases of the main table.
 CURRENT, PAGE_CACHE = Side("current", "Millstream"), Side("page-cache", "Millstream, page cache", REPLICATED.settings)
 
 
 class HttpNode(harness.Millstream):
+    response_seconds_max = CLIENT_SECONDS_MAX
+
     def __init__(self, directory, binary):
         super().__init__(directory)
         self.settings, self.binary = {}, binary
@@ -26,20 +27,6 @@ class HttpNode(harness.Millstream):
         self.stop()
         self.settings = dict(side.settings)
         self.start()
-
-    def api(self, method, path, body=None):
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.http_port, CLIENT_SECONDS_MAX)) as connection:
-            text = json.dumps(body) if isinstance(body, dict) else body
-            content_type = "application/wasm" if isinstance(body, bytes) else "application/json"
-            connection.request(method, f"/api/v1/{path}", text, {"content-type": content_type})
-            response = connection.getresponse()
-            answer = response.read()
-        if response.status not in (200, 201, 204):
-            raise ClientError(f"{method} {path}: {response.status} {answer[:500]}")
-        return answer
-
-    def get(self, path):
-        return json.loads(self.api("GET", path))
 
 
 @contextlib.contextmanager

@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures the memory and CPU time of 10,000 idle REST Proxy instances, and checks that they expire.
 
 The figures include the group coordinator, which runs in the same node. The binary is $MILLSTREAM, or the release build.
 """
 
-import http.client
 import json
 import os
 import pathlib
-import sys
 import tempfile
 import time
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "harness"))
-import server
+from tests.harness import server
 
 GROUPS, MEMBERS = 1000, 10
 # A multiple of the heartbeat interval.
@@ -33,7 +30,7 @@ def report(node, what):
 
 
 def measure(node):
-    connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=60)
+    connection = node.http_connection()
 
     def call(path, body=None):
         connection.request("POST" if body else "GET", path, body and json.dumps(body), {"content-type": "application/json"})

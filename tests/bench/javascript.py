@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Compares the node's CPU time for one filter of JSON records as a built module, as a file and as the step `script`.
 
 The step always writes its result as JSON, whereas a transform can forward a row. So the module runs in both ways.
@@ -11,12 +11,9 @@ import subprocess
 import tempfile
 import time
 
-import http_node
-import measure
-from sides import harness
-
-import plugin_projects
-import script_modules
+from tests.bench import http_node, measure
+from tests.harness import plugin_projects, script_modules
+from tests.harness import server as harness
 
 TOPIC = "orders"
 RECORDS = 100_000
@@ -56,7 +53,7 @@ def produce(node):
 
 
 def upload(node, path):
-    return json.loads(node.api("POST", "modules", path.read_bytes()))["sha256"]
+    return node.api("POST", "modules", path.read_bytes())["sha256"]
 
 
 def build(folder):

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures the lookup of a key among a million, beside the read of the same record by its offset.
 
     tests/bench/latest.py [--quick]
@@ -9,18 +9,15 @@ The binary is $MILLSTREAM, or this checkout's release build.
 
 import contextlib
 import dataclasses
-import http.client
-import json
 import random
 import statistics
 import sys
 import time
 from collections.abc import Iterator
 
-import http_node
-import measure
-from clients import CLIENT_SECONDS_MAX, ClientError
-from report import Verdict, ratio_verdict
+from tests.bench import http_node, measure
+from tests.bench.clients import ClientError
+from tests.bench.report import Verdict, ratio_verdict
 
 IS_QUICK = "--quick" in sys.argv
 KEYS, LOOKUPS, ROUNDS = (10_000, 200, 1) if IS_QUICK else (1_000_000, 10_000, 3)
@@ -45,14 +42,14 @@ def fill(node: http_node.HttpNode) -> list[str]:
     for first in range(0, KEYS, RECORDS_PER_REQUEST):
         numbers = range(first, first + RECORDS_PER_REQUEST)
         records = [{"key": f"customer-{number}", "value": {"id": number, "region": "eu-west"}} for number in numbers]
-        written = json.loads(node.api("POST", f"topics/{TOPIC}/records", {"records": records}))
+        written = node.api("POST", f"topics/{TOPIC}/records", {"records": records})
         paths += [f"partitions/{row['partition']}/records/{row['offset']}" for row in written["offsets"]]
     return paths
 
 
 def cost(node: http_node.HttpNode, paths: dict[int, str]) -> Cost:
     """Each path must give the record with its number."""
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port, CLIENT_SECONDS_MAX)) as connection:
+    with contextlib.closing(node.http_connection()) as connection:
         start = time.monotonic()
         cpu_start = measure.cpu_seconds(node.process_id())
         for number, path in paths.items():

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures the HTTP lists of a cluster with 10,000 topics, 100,000 partitions and 15,000 groups.
 
 A real node is the controller, coordinates the groups and serves HTTP. One machine cannot open that many logs, so the
@@ -12,21 +12,17 @@ import concurrent.futures
 import contextlib
 import gzip
 import json
-import pathlib
 import random
 import socketserver
 import statistics
 import struct
-import sys
 import tempfile
 import threading
 import time
-import urllib.request
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "harness"))
-import measure  # noqa: E402
-import server  # noqa: E402
-from messages import Codec, Request  # noqa: E402
+from tests.bench import measure
+from tests.harness import server
+from tests.harness.messages import Codec, Request
 
 PARTITIONS = range(10)
 TOPICS_PER_REQUEST = 500
@@ -111,7 +107,8 @@ class StandInConnection(socketserver.StreamRequestHandler):
 
 
 def get(node, path):
-    with urllib.request.urlopen(f"{node.http}/api/v1/{path}", timeout=120) as response:
+    with node.open("GET", path) as response:
+        assert response.status == 200, response.read()
         return response.read()
 
 

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures `topic load` beside DuckDB, and the route `ingest` beside `records`.
 
     tests/bench/loading.py [--quick]
@@ -11,7 +11,6 @@ The binary is $MILLSTREAM, or this checkout's release build. `--quick` does a te
 
 import contextlib
 import dataclasses
-import http.client
 import json
 import os
 import pathlib
@@ -22,13 +21,10 @@ import tempfile
 import time
 from collections.abc import Iterator
 
-import http_node
-import measure
-from clients import CLIENT_SECONDS_MAX, ClientError
-from report import Verdict, ratio_verdict
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "feed"))
-import public_files
+from tests.bench import http_node, measure
+from tests.bench.clients import ClientError
+from tests.bench.report import Verdict, ratio_verdict
+from tests.feed import public_files
 
 IS_QUICK = "--quick" in sys.argv
 LARGE_BYTES, ROUNDS = (10**8, 1) if IS_QUICK else (10**9, 5)
@@ -107,7 +103,7 @@ def compare_loads(directory: pathlib.Path) -> Iterator[Verdict]:
 def request_seconds(node: http_node.HttpNode, route: str, body: object, count: int) -> float:
     """The node's CPU time for one request."""
     text = json.dumps(body).encode()
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port, CLIENT_SECONDS_MAX)) as connection:
+    with contextlib.closing(node.http_connection()) as connection:
         start = measure.cpu_seconds(node.process_id())
         for _ in range(count):
             connection.request("POST", f"/api/v1/topics/orders/{route}", text, {"content-type": "application/json"})

@@ -10,11 +10,8 @@ import threading
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
-import cells
-import clients
-import measure
-import sides
-from sides import harness
+from tests.bench import cells, clients, measure, sides
+from tests.harness import server as harness
 
 TOPIC_SECONDS_MAX = 60
 PAYLOADS_PER_FILE = 1000

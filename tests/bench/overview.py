@@ -3,17 +3,9 @@
 import dataclasses
 from xml.sax.saxutils import escape
 
-import cells
-import cluster_cells
-import http_node
-import pipelines
-import rest
-import sides
-import tls
-import transactions
-import windows
-from cells import JAVA, KIB, LIBRDKAFKA
-from report import MISSING
+from tests.bench import cells, cluster_cells, http_node, pipelines, rest, sides, tls, transactions, windows
+from tests.bench.cells import JAVA, KIB, LIBRDKAFKA
+from tests.bench.report import MISSING
 
 COLUMNS = {
     sides.FSYNC: "Millstream, fsync (default)", sides.KAFKA_FSYNC: "Kafka, fsync",

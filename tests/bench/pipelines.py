@@ -8,14 +8,11 @@ import re
 import tempfile
 import time
 
-import clients
-import http_node
-import measure
-import sides
-from clients import TESTS, ClientError
-from http_node import CURRENT, PAGE_CACHE
-from report import Group, ratio_verdict, table, verdict
-from windows import STREAMS, java
+from tests.bench import clients, http_node, measure, sides
+from tests.bench.clients import TESTS, ClientError
+from tests.bench.http_node import CURRENT, PAGE_CACHE
+from tests.bench.report import Group, ratio_verdict, table, verdict
+from tests.bench.windows import STREAMS, java
 
 SOURCE = TESTS / "bench" / "Orders.java"
 RECORDS, QUICK_RECORDS = 1_000_000, 100_000

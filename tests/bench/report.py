@@ -4,8 +4,7 @@ import dataclasses
 import operator
 import statistics
 
-import cells
-import sides
+from tests.bench import cells, sides
 
 MISSING = "–"
 FAILED = "failed"

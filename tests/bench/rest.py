@@ -4,11 +4,10 @@ import dataclasses
 import json
 import subprocess
 
-import clients
-import http_node
-from http_node import CURRENT, PAGE_CACHE
-from report import Group, ratio_verdict, table
-from sides import Side
+from tests.bench import clients, http_node
+from tests.bench.http_node import CURRENT, PAGE_CACHE
+from tests.bench.report import Group, ratio_verdict, table
+from tests.bench.sides import Side
 
 BASELINE = Side("baseline", "baseline")
 LOAD_PROGRAM = clients.TESTS / ".cache" / "http-load"

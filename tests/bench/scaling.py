@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Checks that ten times the records or keys cost each kind of processor at most 15 times the CPU.
 
     tests/bench/scaling.py BINARY [KIND...] [--records N]
@@ -8,7 +8,6 @@ the same and each gets busier. With more keys, each keeps its number of records.
 """
 
 import argparse
-import json
 import os
 import pathlib
 import random
@@ -16,11 +15,11 @@ import sys
 import tempfile
 import time
 
-import measure
-from clients import CLIENT_SECONDS_MAX, ClientError
-from cost import MODULE, POLL_SECONDS, PRODUCER, PYTHON
-from http_node import HttpNode
-from sides import harness
+from tests.bench import measure
+from tests.bench.clients import CLIENT_SECONDS_MAX, ClientError
+from tests.bench.cost import MODULE, POLL_SECONDS, PRODUCER, PYTHON
+from tests.bench.http_node import HttpNode
+from tests.harness import server as harness
 
 FACTOR, RATIO_MAX = 10, 15
 SPAN_MS, FEW_KEYS, RECORDS_PER_KEY = 600_000, 100, 2
@@ -77,7 +76,7 @@ def cost(binary: str, settings: Settings, records: int, keys: int) -> tuple[floa
             for topic in inputs:
                 fill(node, topic, records, keys)
             if "window" in settings:
-                settings = {**settings, "module": json.loads(node.api("POST", "modules", MODULE.read_bytes()))["sha256"]}
+                settings = {**settings, "module": node.api("POST", "modules", MODULE.read_bytes())["sha256"]}
             before, deadline = measure.cpu_seconds(node.process_id()), time.monotonic() + CLIENT_SECONDS_MAX
             node.api("PUT", "processors/p", {"input": "left", "from": "earliest", "output": "out", **settings})
             # The last record is committed before its windows have closed, so the output must stand still too.

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures what the schema registry costs: a lookup, many schemas, validation, and a filter on an Avro field.
 
     tests/bench/schemas.py [--quick] [--no-scan] [lookup] [many] [validation] [filter] [counted-filter]
@@ -10,7 +10,6 @@ The binary is $MILLSTREAM, or this checkout's release build. `validation` and `c
 
 import contextlib
 import functools
-import http.client
 import itertools
 import json
 import pathlib
@@ -21,17 +20,14 @@ import tempfile
 import time
 from urllib.parse import urlencode
 
-from sides import harness
+from confluent_kafka import Producer
 
-harness.use_venv()
-import wire  # noqa: E402
-from confluent_kafka import Producer  # noqa: E402
-
-import cost  # noqa: E402
-import measure  # noqa: E402
-from clients import CLIENT_SECONDS_MAX  # noqa: E402
-from http_node import HttpNode  # noqa: E402
-from security import JSON, PAGE_CACHE, counted_node, running  # noqa: E402
+from tests.bench import cost, measure
+from tests.bench.clients import CLIENT_SECONDS_MAX
+from tests.bench.http_node import HttpNode
+from tests.bench.security import JSON, PAGE_CACHE, counted_node, running
+from tests.harness import server as harness
+from tests.harness import wire
 
 SHARE = 50 if "--quick" in sys.argv else 1
 ROUNDS, CPU_ROUNDS = 3, 5
@@ -83,7 +79,7 @@ def write(node, topic, data, count):
 
 
 def ask(node, method, path, body=None, count=1):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port, CLIENT_SECONDS_MAX)) as connection:
+    with contextlib.closing(node.http_connection()) as connection:
         for _ in range(count):
             connection.request(method, path, body and as_json(body), JSON if body else {})
             response = connection.getresponse()

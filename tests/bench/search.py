@@ -6,11 +6,10 @@ import subprocess
 import time
 from urllib.parse import urlencode
 
-import http_node
-import measure
-from clients import TESTS, ClientError
-from report import Group, ratio_text, table
-from sides import Side
+from tests.bench import http_node, measure
+from tests.bench.clients import TESTS, ClientError
+from tests.bench.report import Group, ratio_text, table
+from tests.bench.sides import Side
 
 CURRENT, CONSUMER = Side("current", "Millstream's search"), Side("consumer", "Java consumer", kind="client")
 TOPIC, PARTITIONS = "orders", 4

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures what ACLs and logins cost, and what a crowd without a login does to a client with one.
 
     tests/bench/security.py [--no-scan] [acls] [rest] [crowd]
@@ -9,7 +9,6 @@ The binary is $MILLSTREAM, or this checkout's release build. `acls` and `rest` c
 
 import base64
 import contextlib
-import http.client
 import json
 import os
 import pathlib
@@ -20,18 +19,16 @@ import sys
 import tempfile
 import time
 
-from sides import command, harness
+from confluent_kafka import Producer
 
-harness.use_venv()
-import wire  # noqa: E402
-from confluent_kafka import Producer  # noqa: E402
-from messages import Codec  # noqa: E402
-
-import cost  # noqa: E402
-import crowd  # noqa: E402
-import measure  # noqa: E402
-from clients import CLIENT_SECONDS_MAX  # noqa: E402
-from tls import with_tls  # noqa: E402
+from tests.bench import cost, crowd, measure
+from tests.bench.clients import CLIENT_SECONDS_MAX
+from tests.bench.sides import command
+from tests.bench.tls import with_tls
+from tests.harness import server as harness
+from tests.harness import wire
+from tests.harness.http_api import Endpoint
+from tests.harness.messages import Codec
 
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 PAGE_CACHE = {"millstream.acks.durability": "replicated"}
@@ -105,7 +102,7 @@ def write_batches(node, records, count):
 
 
 def post(node, path, body, login, count=1):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port)) as connection:
+    with contextlib.closing(node.http_connection()) as connection:
         for _ in range(count):
             connection.request("POST", f"/api/v1/{path}", json.dumps(body).encode(), JSON | login)
             response = connection.getresponse()
@@ -145,7 +142,7 @@ def p99_ms(request, count):
 def latencies(node, producer, password):
     """The p99 of each kind of write. Each kind is measured for longer than the node keeps a connection without a login."""
     headers, errors = JSON | {"authorization": "Basic " + base64.b64encode(f"ada:{password}".encode()).decode()}, []
-    connection = http.client.HTTPSConnection("127.0.0.1", node.http_port, context=crowd.TLS)
+    connection = Endpoint("127.0.0.1", node.http_port, crowd.TLS).http_connection()
 
     def produce():
         producer.produce("orders", bytes(100), on_delivery=lambda error, _: errors.append(error))

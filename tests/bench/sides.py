@@ -6,17 +6,14 @@ lengthen the run.
 
 import dataclasses
 import os
+import pathlib
 import socket
 import subprocess
-import sys
 import threading
 import time
-import pathlib
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "harness"))
-import server as harness  # noqa: E402
-
-import measure  # noqa: E402
+from tests.bench import measure
+from tests.harness import server as harness
 
 SETTINGS = {"group.initial.rebalance.delay.ms": "0"}
 READY_SECONDS_MAX = 120

@@ -3,10 +3,9 @@
 import dataclasses
 import subprocess
 
-import clients
-import sides
-from report import comparison_table
-from transactions import running
+from tests.bench import clients, sides
+from tests.bench.report import comparison_table
+from tests.bench.transactions import running
 
 CURRENT = sides.FSYNC
 SECONDS, KAFKA_WARM_UP_SECONDS = 2, 20

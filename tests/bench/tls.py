@@ -8,13 +8,10 @@ import subprocess
 import tempfile
 import time
 
-import cells
-import cost
-import measure
-import sides
-from clients import CLIENT_SECONDS_MAX, ClientError
-from report import comparison_table, ratio_verdict
-from sides import harness
+from tests.bench import cells, cost, measure, sides
+from tests.bench.clients import CLIENT_SECONDS_MAX, ClientError
+from tests.bench.report import comparison_table, ratio_verdict
+from tests.harness import server as harness
 
 CURRENT = sides.FSYNC
 RECORDS, RECORDS_PER_FLUSH = 1 << 20, 1 << 16

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Gives $MILLSTREAM some of each kind of work, for the profile-guided optimisation in packaging/optimise.py.
 
     tests/bench/training.py [PART...]
@@ -8,32 +8,31 @@ all counts. There are therefore many requests and few records, or the loops over
 """
 
 import itertools
-import json
 import pathlib
 import subprocess
 import sys
 import tempfile
 import time
 
-from sides import harness
-
-harness.use_venv()
-import cells  # noqa: E402
-import clients  # noqa: E402
-import cluster_cells  # noqa: E402
-import clusters  # noqa: E402
-import cost  # noqa: E402
-import http_node  # noqa: E402
-import pipelines  # noqa: E402
-import rest  # noqa: E402
-import scaling  # noqa: E402
-import schemas  # noqa: E402
-import search  # noqa: E402
-import security  # noqa: E402
-import sides  # noqa: E402
-import tls  # noqa: E402
-import transactions  # noqa: E402
-import transforms  # noqa: E402
+from tests.bench import (
+    cells,
+    clients,
+    cluster_cells,
+    clusters,
+    cost,
+    http_node,
+    pipelines,
+    rest,
+    scaling,
+    schemas,
+    search,
+    security,
+    sides,
+    tls,
+    transactions,
+    transforms,
+)
+from tests.harness import server as harness
 
 RECORDS, REQUESTS = 40_000, 2_000
 DURABILITIES = (sides.FSYNC, sides.REPLICATED)
@@ -91,7 +90,7 @@ def http(_directory):
         cost.consume_by_rest(node, search.TOPIC, RECORDS)
         schemas.ask(node, "GET", f"/api/v1/topics/{search.TOPIC}/records?limit=1", count=REQUESTS)
         for form in ("ndjson", "csv"):
-            node.api("GET", f"topics/{search.TOPIC}/export?format={form}")
+            node.text("GET", f"topics/{search.TOPIC}/export?format={form}")
 
 
 def with_schemas(directory):
@@ -106,7 +105,7 @@ def with_schemas(directory):
 
 def processors(directory):
     with http_node.running(transforms.TOPIC, 1) as node:
-        count, route = (json.loads(node.api("POST", "modules", it.read_bytes()))["sha256"] for it in (cost.MODULE, cost.MODULE.with_stem("route-by-text")))
+        count, route = (node.api("POST", "modules", it.read_bytes())["sha256"] for it in (cost.MODULE, cost.MODULE.with_stem("route-by-text")))
         for topic in ("left", "right"):
             scaling.fill(node, topic, RECORDS, RECORDS // 4)
         minutes = [scaling.window("tumbling", emit, size_ms=60_000) for emit in ("final", "update", "interval")]

@@ -8,14 +8,12 @@ import re
 import sys
 import tempfile
 
-import clients
-import sides
-from cells import JAVA, LIBRDKAFKA
-from clients import ClientError
-from report import OURS, comparison_table, ratio_verdict
-from sides import harness
-
-from messages import Request
+from tests.bench import clients, sides
+from tests.bench.cells import JAVA, LIBRDKAFKA
+from tests.bench.clients import ClientError
+from tests.bench.report import OURS, comparison_table, ratio_verdict
+from tests.harness import server as harness
+from tests.harness.messages import Request
 
 HERE = pathlib.Path(__file__).resolve().parent
 CURRENT = sides.FSYNC

@@ -2,22 +2,18 @@
 
 import contextlib
 import dataclasses
-import json
 import os
 import pathlib
 import subprocess
 import tempfile
 import time
 
-import clients
-import http_node
-import measure
-from clients import ClientError
-from report import Group, ratio_verdict, table, verdict
-from rest import BASELINE, CURRENT
-from sides import harness
-
-import plugin_projects
+from tests.bench import clients, http_node, measure
+from tests.bench.clients import ClientError
+from tests.bench.report import Group, ratio_verdict, table, verdict
+from tests.bench.rest import BASELINE, CURRENT
+from tests.harness import plugin_projects
+from tests.harness import server as harness
 
 TOPIC = "events"
 RECORDS, QUICK_RECORDS = 5_000_000, 100_000
@@ -55,7 +51,7 @@ def samples(options):
         for side, binary, cells in measured:
             node = stack.enter_context(http_node.running(TOPIC, 1, binary))
             produce(node, records)
-            runs += [(cell, side, node, json.loads(node.api("POST", "modules", components[cell]))["sha256"]) for cell in cells]
+            runs += [(cell, side, node, node.api("POST", "modules", components[cell])["sha256"]) for cell in cells]
         for turn in range(options.rounds):
             for index, (cell, side, node, digest) in enumerate(runs):
                 yield cell, side, measure_filter(node, f"filter-{turn}-{index}", digest, records)

@@ -2,7 +2,6 @@
 
 import contextlib
 import dataclasses
-import json
 import os
 import pathlib
 import re
@@ -10,14 +9,12 @@ import subprocess
 import tempfile
 import time
 
-import clients
-import http_node
-import measure
-import sides
-from clients import TESTS, ClientError
-from http_node import CURRENT, PAGE_CACHE
-from report import Group, ratio_verdict, table, verdict
-from sides import Side, harness
+from tests.bench import clients, http_node, measure, sides
+from tests.bench.clients import TESTS, ClientError
+from tests.bench.http_node import CURRENT, PAGE_CACHE
+from tests.bench.report import Group, ratio_verdict, table, verdict
+from tests.bench.sides import Side
+from tests.harness import server as harness
 
 STREAMS = Side("streams", "Kafka Streams", kind="kafka")
 TOPIC, PARTITIONS = "events", 2
@@ -126,7 +123,7 @@ def measure_processor(node, count, cell, turn, records, expected, side: Side = C
     module = pathlib.Path(os.environ.get("PLUGINS_FOLDER", harness.ROOT / "target" / "plugins")) / "window-aggregates.wasm"
     name = f"{cell.emit}-{cell.guarantee.replace('_', '-')}-{side.key}-{turn}"
     specification = {
-        "module": json.loads(node.api("POST", "modules", module.read_bytes()))["sha256"],
+        "module": node.api("POST", "modules", module.read_bytes())["sha256"],
         "input": TOPIC, "from": "earliest", "output": name, "config": {"aggregate": "count"}, "emit": cell.emit,
         "window": {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0},
         **({"emit_interval_ms": EMIT_INTERVAL_MS} if cell.emit == "interval" else {}),

@@ -4,8 +4,7 @@ import bisect
 import collections
 import dataclasses
 
-import group_checkers
-import transaction_checkers
+from tests.chaos import group_checkers, transaction_checkers
 
 METADATA_LOG = "__cluster_metadata-0"
 

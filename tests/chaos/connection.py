@@ -6,10 +6,10 @@ import socket
 import struct
 import time
 
-import protection
-import wire
-from machines import BROKER_PORT, address
-from messages import Codec
+from tests.chaos import protection
+from tests.chaos.machines import BROKER_PORT, address
+from tests.harness import wire
+from tests.harness.messages import Codec
 
 TOPIC, PARTITIONS = "chaos", 6
 GROUP = "readers"

@@ -8,10 +8,10 @@ import time
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
-import pipeline
-from connection import GROUP, PARTITIONS, TOPIC, decode
-from history import Actor
-from machines import BOOTSTRAP
+from tests.chaos import pipeline
+from tests.chaos.connection import GROUP, PARTITIONS, TOPIC, decode
+from tests.chaos.history import Actor
+from tests.chaos.machines import BOOTSTRAP
 
 COMMIT_SECONDS = 0.5
 # Short timeouts make the clients retry during a fault, and bring the load back soon after it.

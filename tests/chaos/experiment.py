@@ -7,22 +7,14 @@ import random
 import struct
 import time
 
-import checkers
-import faults
-import groups
-import pipeline
-import probes
-import processors
-import protection
-import registrations
-import server as harness
-import writers
-from connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, TOPIC, Connection, accepted
-from consumers import CLIENT_SETTINGS, CommittedReader, Member
-from history import History
-from machines import CONTROLLER_PORT, NODE_IDS, Machine
-from probes import COORDINATORS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from producers import Producer
+from tests.chaos import checkers, faults, groups, pipeline, probes, processors, protection, registrations, writers
+from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, TOPIC, Connection, accepted
+from tests.chaos.consumers import CLIENT_SETTINGS, CommittedReader, Member
+from tests.chaos.history import History
+from tests.chaos.machines import CONTROLLER_PORT, NODE_IDS, Machine
+from tests.chaos.probes import COORDINATORS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from tests.chaos.producers import Producer
+from tests.harness import server as harness
 
 # Detects only a cluster that is stuck, so that a busy machine cannot fail a run.
 LIVENESS_SECONDS = 120

@@ -9,9 +9,9 @@ import random
 import signal
 import time
 
-import server as harness
-import slow_sync
-from machines import BROKER_PORT, CONTROLLER_PORT, address
+from tests.chaos.machines import BROKER_PORT, CONTROLLER_PORT, address
+from tests.harness import server as harness
+from tests.harness import slow_sync
 
 # Ranges of seconds around the defaults of broker.session.timeout.ms (9 s) and replica.lag.time.max.ms (30 s).
 WITHIN_SESSION = (0.5, 5)

@@ -3,13 +3,13 @@
 import json
 import subprocess
 
-import protection
-import server as harness
-from connection import PARTITIONS, TOPIC, Connection, accepted
-from group_checkers import CONSUMER_GROUP, SHARE_GROUP
-from history import Actor
-from machines import BOOTSTRAP, NODE_IDS
-from probes import COORDINATORS, OFFSETS_TOPIC, coordinator_partition
+from tests.chaos import protection
+from tests.chaos.connection import PARTITIONS, TOPIC, Connection, accepted
+from tests.chaos.group_checkers import CONSUMER_GROUP, SHARE_GROUP
+from tests.chaos.history import Actor
+from tests.chaos.machines import BOOTSTRAP, NODE_IDS
+from tests.chaos.probes import COORDINATORS, OFFSETS_TOPIC, coordinator_partition
+from tests.harness import server as harness
 
 DEAD_LETTERS, STATE_TOPIC = "dlq.chaos", "__share_group_state"
 REPLICATED = [(DEAD_LETTERS, 0), *((STATE_TOPIC, partition) for partition in range(COORDINATORS))]

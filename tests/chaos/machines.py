@@ -17,8 +17,8 @@ import subprocess
 import sys
 import uuid
 
-import server as harness
-import slow_sync
+from tests.harness import server as harness
+from tests.harness import slow_sync
 
 NODE_IDS = (1, 2, 3)
 BROKER_PORT, CONTROLLER_PORT, HTTP_PORT = 9092, 9093, 8080

@@ -10,10 +10,10 @@ import itertools
 import threading
 import time
 
-import wire
-from connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, RETRY_SECONDS, TOPIC, Connection, encode
-from history import Actor
-from machines import NODE_IDS
+from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, RETRY_SECONDS, TOPIC, Connection, encode
+from tests.chaos.history import Actor
+from tests.chaos.machines import NODE_IDS
+from tests.harness import wire
 
 OFFSETS_TOPIC, TRANSACTIONS_TOPIC = "__consumer_offsets", "__transaction_state"
 # Of each of the two topics.

@@ -1,13 +1,11 @@
 """The two exactly-once processors: a rekey of the orders by user, and a count of each user's orders per window."""
 
-import contextlib
-import http.client
 import json
 
-import pipeline
-import protection
-import server as harness
-from machines import HTTP_PORT, address
+from tests.chaos import pipeline, protection
+from tests.chaos.machines import HTTP_PORT, address
+from tests.harness import server as harness
+from tests.harness.http_api import Endpoint
 
 MODULE = harness.ROOT / "demo" / "window-aggregates.wasm"
 REKEY, COUNT = "rekey", "count"
@@ -23,16 +21,10 @@ def api(node_id, method, path, body=None, seconds=RESPONSE_SECONDS):
 
     A relative path is below /api/v1.
     """
-    path = path if path.startswith("/") else f"/api/v1/{path}"
-    headers = {"content-type": "application/wasm" if isinstance(body, bytes) else "application/json"}
-    tls = {"context": protection.contexts["client"]} if protection.contexts else {}
-    connect = http.client.HTTPSConnection if tls else http.client.HTTPConnection
-    with contextlib.closing(connect(address(node_id), HTTP_PORT, timeout=seconds, **tls)) as node:
-        node.request(method, path, json.dumps(body) if isinstance(body, dict) else body, headers)
-        response = node.getresponse()
-        text = response.read().decode()
-    if response.status >= 300:
-        raise ConnectionError(f"{method} {path} returned {response.status}: {text}")
+    node = Endpoint(address(node_id), HTTP_PORT, protection.contexts.get("client"), response_seconds_max=seconds)
+    status, text = node.request(method, path, body)
+    if status >= 300:
+        raise ConnectionError(f"{method} {path} returned {status}: {text}")
     return json.loads(text)
 
 

@@ -9,9 +9,9 @@ import collections
 import random
 import time
 
-import wire
-from connection import FAILURES, RETRY_SECONDS, TOPIC, encode
-from history import Actor
+from tests.chaos.connection import FAILURES, RETRY_SECONDS, TOPIC, encode
+from tests.chaos.history import Actor
+from tests.harness import wire
 
 IN_FLIGHT_MAX = 5
 BATCH_RECORDS_MAX = 3

@@ -3,7 +3,7 @@
 import ssl
 import subprocess
 
-from machines import BROKER_PORT, CONTROLLER_PORT, HTTP_PORT, NODE_IDS, SCRATCH, address
+from tests.chaos.machines import BROKER_PORT, CONTROLLER_PORT, HTTP_PORT, NODE_IDS, SCRATCH, address
 
 TOPIC_RESOURCE, GROUP_RESOURCE, CLUSTER_RESOURCE, TRANSACTION_RESOURCE = 2, 3, 4, 5
 LITERAL, ALL, ALLOW = 3, 2, 3

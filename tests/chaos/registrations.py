@@ -4,8 +4,8 @@ import http.client
 import json
 import time
 
-import processors
-from history import Actor
+from tests.chaos import processors
+from tests.chaos.history import Actor
 
 TOPIC = "_schemas"
 PAUSE_SECONDS, RESPONSE_SECONDS = 0.5, 10

@@ -1,15 +1,14 @@
 """Shows that each checker accepts a correct history and rejects a damaged one. Every chaos run begins with this.
 
-Manual use: python3 self_test.py
+Manual use: tests/python tests/chaos/self_test.py
 """
 
 import json
 
-import checkers
-import group_checkers as groups
-import pipeline
-import transaction_checkers as transactions
-from pipeline import BY_USER, COPIES, COUNTS, ORDERS, PAYMENTS, Record
+from tests.chaos import checkers, pipeline
+from tests.chaos import group_checkers as groups
+from tests.chaos import transaction_checkers as transactions
+from tests.chaos.pipeline import BY_USER, COPIES, COUNTS, ORDERS, PAYMENTS, Record
 
 
 def event(kind, offset, **fields):

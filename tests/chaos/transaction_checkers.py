@@ -7,7 +7,7 @@ import collections
 import itertools
 import json
 
-import pipeline
+from tests.chaos import pipeline
 
 # For retries on connections that a fault has broken, and for a busy machine.
 TIMEOUT_MARGIN_SECONDS = 30

@@ -11,11 +11,11 @@ import time
 
 import confluent_kafka
 
-import producers
-import wire
-from connection import FAILURES, RETRY_SECONDS, accepted
-from consumers import CLIENT_SETTINGS
-from probes import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition
+from tests.chaos import producers
+from tests.chaos.connection import FAILURES, RETRY_SECONDS, accepted
+from tests.chaos.consumers import CLIENT_SETTINGS
+from tests.chaos.probes import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition
+from tests.harness import wire
 
 # Longer than the longest fault, so that transactions continue at new leaders and coordinators.
 RETRY_SECONDS_MAX = 60

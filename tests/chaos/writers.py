@@ -13,10 +13,10 @@ import json
 import random
 import time
 
-import pipeline
-from history import Actor
-from probes import OFFSETS_TOPIC, coordinator_partition, name_at_coordinator
-from transactions import Failed, LibraryProducer, RawProducer, retried
+from tests.chaos import pipeline
+from tests.chaos.history import Actor
+from tests.chaos.probes import OFFSETS_TOPIC, coordinator_partition, name_at_coordinator
+from tests.chaos.transactions import Failed, LibraryProducer, RawProducer, retried
 
 # How often each ending occurs in one shuffled cycle.
 ENDINGS = {"commit": 13, "abort": 3, "fence": 2, "unanswered": 1, "abandon": 1}

@@ -1,10 +1,10 @@
 """What each `acks` level promises when a leader dies or followers fall behind."""
 
-from cluster import until_equal
-from steps.errors import Error
-from steps.relay import Relay
-from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import ALL, batch, new_producer_id, produce_result
+from tests.cluster.steps.errors import Error
+from tests.cluster.steps.relay import Relay
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, scenario
+from tests.cluster.steps.topic import ALL, batch, new_producer_id, produce_result
+from tests.harness.cluster import until_equal
 
 
 def expect_no_response(request):

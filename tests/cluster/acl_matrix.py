@@ -14,16 +14,16 @@ import re
 import struct
 from collections.abc import Callable
 
-import server as harness
-from batches import TRANSACTIONAL, batch
-from broker import TIMEOUT_MS, Broker
-from cluster import COMBINED, until
-from members import ACCEPT, SHARE_KEY, ConsumerMember, ShareMember, share_key
-from messages import SCHEMAS, schema
-from steps import kafka_tools, share_group
-from steps.errors import Error, Refused, succeeds
-from steps.scenario import equal, extended_scenario, java_scenario
-from workers import apache_kafka
+from tests.clients.protocol.batches import TRANSACTIONAL, batch
+from tests.clients.protocol.broker import TIMEOUT_MS, Broker
+from tests.clients.protocol.members import ACCEPT, SHARE_KEY, ConsumerMember, ShareMember, share_key
+from tests.cluster.steps import kafka_tools, share_group
+from tests.cluster.steps.errors import Error, Refused, succeeds
+from tests.cluster.steps.scenario import equal, extended_scenario, java_scenario
+from tests.cluster.workers import apache_kafka
+from tests.harness import server as harness
+from tests.harness.cluster import COMBINED, until
+from tests.harness.messages import SCHEMAS, schema
 
 PASSWORD = "secret"
 PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"

@@ -1,14 +1,13 @@
 """An atomic write with an Idempotency-Key takes effect once, whichever node is killed and wherever it is repeated."""
 
 import concurrent.futures
-import contextlib
 import http.client
 import json
 
-from cluster import BROKER, until
-from steps.scenario import equal, scenario
-from steps.topic import NO_LEADER, Topic
-from steps.transaction import STATE_TOPIC, V2, RawProducer
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.topic import NO_LEADER, Topic
+from tests.cluster.steps.transaction import STATE_TOPIC, V2, RawProducer
+from tests.harness.cluster import BROKER, until
 
 SETTINGS = {"transaction.state.log.num.partitions": 3, "offsets.topic.num.partitions": 1}
 KEYS_TOPIC = "__millstream_requests"
@@ -22,13 +21,10 @@ def post(node, topics, key, **commit):
     """Writes the key as a value to each topic. Returns the body of the response, which is empty if there is none."""
     body = {"writes": [{"topic": topic.name, "records": [{"value": key}]} for topic in topics]}
     body |= {"commit": commit} if commit else {}
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=120)) as connection:
-        headers = {"content-type": "application/json", "idempotency-key": key}
-        try:
-            connection.request("POST", "/api/v1/transactions?value_format=text", json.dumps(body), headers)
-            return json.load(connection.getresponse())
-        except (OSError, http.client.HTTPException):
-            return {}
+    try:
+        return json.loads(node.request("POST", "transactions?value_format=text", body, {"idempotency-key": key})[1])
+    except (OSError, http.client.HTTPException):
+        return {}
 
 
 def written(node, topics, key, **commit):

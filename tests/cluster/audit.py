@@ -4,10 +4,11 @@ import contextlib
 import json
 import shlex
 
-from cluster import WAIT_SECONDS, until, until_equal
 from confluent_kafka import Consumer, Producer, TopicPartition
-from steps.scenario import contains, equal, scenario
-from steps.security import Secured, User, consume, produce, refusal
+
+from tests.cluster.steps.scenario import contains, equal, scenario
+from tests.cluster.steps.security import Secured, User, consume, produce, refusal
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
 
 DENIED = "TOPIC_AUTHORIZATION_FAILED"
 RECORDS = "topics/__millstream_audit/records"

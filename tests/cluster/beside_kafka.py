@@ -4,19 +4,20 @@ import contextlib
 import itertools
 import signal
 
-import tombstones
-import wire
-from cluster import BROKER, CONTROLLER, Node, until, until_equal
 from confluent_kafka import Consumer
-from members import ConsumerMember, settle
-from processors import upload
-from steps import kafka_tools, share_group, transaction
-from steps.admin import config_on
-from steps.group import OFFSETS_TOPIC, Group
-from steps.load import LibrdkafkaLoad, client_config
-from steps.producers import JavaProducer, both_clients
-from steps.scenario import contains, equal, extended_scenario
-from steps.topic import Topic, all_topics
+
+from tests.clients.protocol.members import ConsumerMember, settle
+from tests.cluster import tombstones
+from tests.cluster.processors import upload
+from tests.cluster.steps import kafka_tools, share_group, transaction
+from tests.cluster.steps.admin import config_on
+from tests.cluster.steps.group import OFFSETS_TOPIC, Group
+from tests.cluster.steps.load import LibrdkafkaLoad, client_config
+from tests.cluster.steps.producers import JavaProducer, both_clients
+from tests.cluster.steps.scenario import contains, equal, extended_scenario
+from tests.cluster.steps.topic import Topic, all_topics
+from tests.harness import wire
+from tests.harness.cluster import BROKER, CONTROLLER, Node, until, until_equal
 
 UNSERVED_FEATURES = ("streams.version",)
 TRANSACTION_FEATURE = "transaction.version"

@@ -6,12 +6,12 @@ import ssl
 import subprocess
 import time
 
-import server as harness
-from broker import BROKER_RESOURCE
-from cluster import COMBINED, WAIT_SECONDS, until, until_equal
-from steps.errors import Error
-from steps.scenario import contains, equal, java_scenario, scenario
-from steps.security import STORE_PASSWORD, Authority, Secured, run
+from tests.clients.protocol.broker import BROKER_RESOURCE
+from tests.cluster.steps.errors import Error
+from tests.cluster.steps.scenario import contains, equal, java_scenario, scenario
+from tests.cluster.steps.security import STORE_PASSWORD, Authority, Secured, run
+from tests.harness import server as harness
+from tests.harness.cluster import COMBINED, WAIT_SECONDS, until, until_equal
 
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 P_521 = Authority.NEW_KEY.replace("P-256", "P-521")

@@ -8,12 +8,12 @@ name. `consume` joins the group of that name, reads up to that value, and commit
 import re
 import subprocess
 
-import server as harness
-from identity_provider import AUDIENCE, ISSUER, Issuer
-from security import PLAIN_MODULE, Listeners, new_authority, values
-from steps.java import Program
-from steps.scenario import equal, extended_scenario
-from steps.security import Authority, User, run
+from tests.cluster.security import PLAIN_MODULE, Listeners, new_authority, values
+from tests.cluster.steps.java import Program
+from tests.cluster.steps.scenario import equal, extended_scenario
+from tests.cluster.steps.security import Authority, User, run
+from tests.harness import server as harness
+from tests.harness.identity_provider import AUDIENCE, ISSUER, Issuer
 
 CLIENTS = harness.TESTS / "clients"
 

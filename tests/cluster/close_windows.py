@@ -1,9 +1,9 @@
 """A request to close windows outlasts the node or worker that has taken it."""
 
-from pipeline_results import on_nodes, on_two_workers
-from steps.closing import close_across_a_kill
-from steps.latest import check_each_sees_every_write
-from steps.scenario import equal, java_scenario, scenario
+from tests.cluster.pipeline_results import on_nodes, on_two_workers
+from tests.cluster.steps.closing import close_across_a_kill
+from tests.cluster.steps.latest import check_each_sees_every_write
+from tests.cluster.steps.scenario import equal, java_scenario, scenario
 
 
 @scenario

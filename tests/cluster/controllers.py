@@ -3,14 +3,24 @@
 import shutil
 import subprocess
 
-import server as harness
-from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, Cluster, Node, claim_port, until, until_equal
-from steps import quorum
-from steps.admin import Admin, config_on
-from steps.errors import Error, refused
-from steps.operator import CommandLine
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.topic import Topic
+from tests.cluster.steps import quorum
+from tests.cluster.steps.admin import Admin, config_on
+from tests.cluster.steps.errors import Error, refused
+from tests.cluster.steps.operator import CommandLine
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.topic import Topic
+from tests.harness import server as harness
+from tests.harness.cluster import (
+    BROKER,
+    COMBINED,
+    CONTROLLER,
+    WAIT_SECONDS,
+    Cluster,
+    Node,
+    claim_port,
+    until,
+    until_equal,
+)
 
 EAGER_SNAPSHOTS = {
     "metadata.log.max.record.bytes.between.snapshots": 1024,

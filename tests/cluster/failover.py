@@ -2,13 +2,14 @@
 
 from collections import Counter
 
-from cluster import WAIT_SECONDS, until
 from confluent_kafka import Producer
-from steps.errors import Error, refused
-from steps.load import client_config
-from steps.relay import Relay
-from steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
-from steps.topic import NO_LEADER, batch, new_producer_id, produce_result
+
+from tests.cluster.steps.errors import Error, refused
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.relay import Relay
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
+from tests.cluster.steps.topic import NO_LEADER, batch, new_producer_id, produce_result
+from tests.harness.cluster import WAIT_SECONDS, until
 
 
 def check_failover(admin, topic, before, live):

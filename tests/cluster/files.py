@@ -4,13 +4,13 @@ import gzip
 import json
 import subprocess
 
-import server as harness
-from cluster import WAIT_SECONDS, until, until_equal
-from manual import Page, Shell
-from senders import ingest_url, post
-from steps.scenario import contains, equal, java_scenario, scenario
-from steps.security import Secured
-from workers import apache_kafka, committed, start_workers
+from tests.cluster.senders import ingest_url, post
+from tests.cluster.steps.scenario import contains, equal, java_scenario, scenario
+from tests.cluster.steps.security import Secured
+from tests.cluster.workers import apache_kafka, committed, start_workers
+from tests.harness import server as harness
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
+from tests.harness.manual import Page, Shell
 
 HEADER = "at,shop,amount\n"
 ROWS = "2025-03-01T10:00:00Z,Oslo,8.5\n2025-03-02T10:00:00Z,Rome,30\n"

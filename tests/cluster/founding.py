@@ -2,11 +2,11 @@
 
 import re
 
-from cluster import COMBINED, Cluster, until
-from steps import quorum
-from steps.admin import Admin
-from steps.scenario import contains, equal, scenario
-from steps.topic import Topic
+from tests.cluster.steps import quorum
+from tests.cluster.steps.admin import Admin
+from tests.cluster.steps.scenario import contains, equal, scenario
+from tests.cluster.steps.topic import Topic
+from tests.harness.cluster import COMBINED, Cluster, until
 
 NO_QUORUM_KEYS = {"process.roles": None, "controller.quorum.bootstrap.servers": None, "millstream.cluster.id": None}
 

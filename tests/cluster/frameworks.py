@@ -3,18 +3,18 @@
 import collections
 import concurrent.futures
 import contextlib
-import http.client
-import json
 import random
 import threading
 
-import wire
-from cluster import WAIT_SECONDS, claim_port, until
 from confluent_kafka import Producer
-from steps.java import Program
-from steps.load import RECORDS_PER_SECOND, client_config
-from steps.scenario import equal, extended_scenario
-from steps.topic import all_topics
+
+from tests.cluster.steps.java import Program
+from tests.cluster.steps.load import RECORDS_PER_SECOND, client_config
+from tests.cluster.steps.scenario import equal, extended_scenario
+from tests.cluster.steps.topic import all_topics
+from tests.harness import wire
+from tests.harness.cluster import WAIT_SECONDS, claim_port, until
+from tests.harness.http_api import Endpoint
 
 SETTINGS = {"default.replication.factor": 3, "min.insync.replicas": 2, "transaction.state.log.num.partitions": 3}
 PARTITIONS = 3
@@ -160,10 +160,7 @@ def transactional_message_copier_copies_each_record_once(cluster, admin):
 
 
 def put(port, path, body):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_SECONDS)) as connection:
-        connection.request("PUT", path, json.dumps(body), {"content-type": "application/json"})
-        response = connection.getresponse()
-        return response.status, response.read().decode()
+    return Endpoint("127.0.0.1", port).request("PUT", path, body)
 
 
 @extended_scenario
@@ -187,7 +184,7 @@ def connect_source_writes_each_record_once(cluster, admin):
         until(
             lambda: put(port, "/connectors/numbers/config", connector),
             "the worker has taken the connector",
-            lambda response: response[0] in (http.HTTPStatus.OK, http.HTTPStatus.CREATED),
+            lambda response: response[0] in (200, 201),
             PROGRESS_SECONDS_MAX,
         )
         kill_in_turn(cluster, worker, numbers)

@@ -1,16 +1,25 @@
 """Consumer groups (KIP-848), share groups (KIP-932) and fetch sessions under failures, ACLs and quotas."""
 
-import wire
-from acl_matrix import DENY, acl, acl_filter
-from broker import GROUP_RESOURCE, TIMEOUT_MS, Broker, Error
-from cluster import until, until_equal
-from fetch_cases import SILENCE_SECONDS
-from members import ACCEPT, ENDLESS_MS, OPEN, REJECT, RELEASE, ConsumerMember, FetchSession, settle
-from steps.errors import TRANSIENT
-from steps.group import OFFSETS_TOPIC, Group
-from steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
-from steps.share_group import SETTINGS, STATE_TOPIC, Queue, described
-from steps.topic import Topic
+from tests.clients.protocol.broker import GROUP_RESOURCE, TIMEOUT_MS, Broker, Error
+from tests.clients.protocol.fetch_cases import SILENCE_SECONDS
+from tests.clients.protocol.members import (
+    ACCEPT,
+    ENDLESS_MS,
+    OPEN,
+    REJECT,
+    RELEASE,
+    ConsumerMember,
+    FetchSession,
+    settle,
+)
+from tests.cluster.acl_matrix import DENY, acl, acl_filter
+from tests.cluster.steps.errors import TRANSIENT
+from tests.cluster.steps.group import OFFSETS_TOPIC, Group
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
+from tests.cluster.steps.share_group import SETTINGS, STATE_TOPIC, Queue, described
+from tests.cluster.steps.topic import Topic
+from tests.harness import wire
+from tests.harness.cluster import until, until_equal
 
 AUTHORIZER = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

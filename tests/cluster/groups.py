@@ -1,11 +1,11 @@
 """Group coordinators move with the partitions of the offsets topic."""
 
-from cluster import until_equal
-from steps.errors import Error
-from steps.group import OFFSETS_TOPIC, Group
-from steps.load import GROUP, LibrdkafkaLoad
-from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import Topic
+from tests.cluster.steps.errors import Error
+from tests.cluster.steps.group import OFFSETS_TOPIC, Group
+from tests.cluster.steps.load import GROUP, LibrdkafkaLoad
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, scenario
+from tests.cluster.steps.topic import Topic
+from tests.harness.cluster import until_equal
 
 
 @scenario

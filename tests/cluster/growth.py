@@ -3,18 +3,18 @@
 import json
 import tarfile
 
-import node as released
-import plugins
-import server as harness
-import stored
-from cluster import COMBINED, until, until_equal
-from comparison import differences
 from confluent_kafka.admin import AdminClient
-from steps import quorum
-from steps.group import Group
-from steps.load import client_config
-from steps.scenario import equal, scenario
-from steps.topic import Topic, all_topics
+
+from tests.cluster.steps import quorum
+from tests.cluster.steps.group import Group
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.topic import Topic, all_topics
+from tests.harness import server as harness
+from tests.harness.cluster import COMBINED, until, until_equal
+from tests.released import node as released
+from tests.released import plugins, stored
+from tests.released.comparison import differences
 
 RELEASE = harness.TESTS / "released" / "7a3e414"
 

@@ -1,15 +1,14 @@
 """Every broker serves the whole cluster over HTTP."""
 
 import contextlib
-import http.client
 import json
 import re
 
-from cluster import until, until_equal
-from steps.admin import config_on
-from steps.group import OFFSETS_TOPIC, Group
-from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import NO_LEADER, Topic, numbered
+from tests.cluster.steps.admin import config_on
+from tests.cluster.steps.group import OFFSETS_TOPIC, Group
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, scenario
+from tests.cluster.steps.topic import NO_LEADER, Topic, numbered
+from tests.harness.cluster import until, until_equal
 
 
 def write(node, topic, value):
@@ -111,7 +110,7 @@ def writes_that_wait_for_a_dead_partition_leave_memory_for_others(cluster, admin
         waiting = []
         # Together they need more than the node's 24 MiB.
         for _ in range(32):
-            connection = http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=120)
+            connection = first.http_connection()
             waiting.append(stack.enter_context(contextlib.closing(connection)))
             connection.request("POST", f"/api/v1/topics/{dead.name}/records", body, {"content-type": "application/json"})
             first.api("POST", f"topics/{healthy.name}/records", body)

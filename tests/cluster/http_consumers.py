@@ -7,10 +7,10 @@ import json
 import random
 import threading
 
-from cluster import until, until_equal
-from steps.group import OFFSETS_TOPIC, Group
-from steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
-from steps.topic import Topic, numbered
+from tests.cluster.steps.group import OFFSETS_TOPIC, Group
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
+from tests.cluster.steps.topic import Topic, numbered
+from tests.harness.cluster import until, until_equal
 
 INSTANCE = {"format": "text", "auto.offset.reset": "earliest", "auto.commit.enable": "false"}
 NATIVE = "groups/native/consumers/worker"
@@ -81,7 +81,7 @@ def a_forwarded_response_that_the_client_abandons_is_sent_again(cluster, admin):
         return next(line for line in third.request("GET", "/metrics")[1].splitlines() if line.startswith("millstream_http_connections "))
 
     # With one client connection at a time, the first broker needs only one to the third.
-    client, read = http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=60), f"{path}/records?max_bytes=1&timeout=20000"
+    client, read = first.http_connection(), f"{path}/records?max_bytes=1&timeout=20000"
     for value in "abcde":
         client.request("GET", read)
         assert client.sock.recv(10)
@@ -129,7 +129,7 @@ def reports_of_a_v3_stream_hold_when_the_node_is_killed(cluster, admin):
     *_, victim = cluster.form(combined=1, brokers=2)
     topic = admin.create("streamed", [3, 1, 2])
     topic.wait_in_sync()
-    connection = http.client.HTTPConnection("127.0.0.1", victim.http_port, timeout=60)
+    connection = victim.http_connection()
     headers = {"content-type": "application/json", "transfer-encoding": "chunked"}
     connection.request("POST", f"{topic_path(victim, topic)}/records", headers=headers)
 

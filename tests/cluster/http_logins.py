@@ -7,13 +7,13 @@ import os
 import subprocess
 import urllib.parse
 
-import server as harness
-from audit import await_event, events
-from cluster import until, until_equal
-from identity_provider import CLIENT_SECRET, Provider
-from security import INSTANCE, POLL, READS, WRITES, expect_stream_to_end, values
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import Secured, User, produce
+from tests.cluster.audit import await_event, events
+from tests.cluster.security import INSTANCE, POLL, READS, WRITES, expect_stream_to_end, values
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import Secured, User, produce
+from tests.harness import server as harness
+from tests.harness.cluster import until, until_equal
+from tests.harness.identity_provider import CLIENT_SECRET, Provider
 
 RECORDS = "topics/orders/records"
 CSRF = {"x-millstream-csrf": "1"}

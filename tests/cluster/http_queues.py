@@ -2,11 +2,11 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import until, until_equal
-from http_logins import with_token
-from security import READS
-from steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
-from steps.security import Secured
+from tests.cluster.http_logins import with_token
+from tests.cluster.security import READS
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, extended_scenario, scenario
+from tests.cluster.steps.security import Secured
+from tests.harness.cluster import until, until_equal
 
 QUEUE = "queues/billing"
 RECEIVE, ACKNOWLEDGE = f"{QUEUE}/receive", f"{QUEUE}/acknowledge"

@@ -1,23 +1,19 @@
 """An Idempotency-Key holds on every node and through the loss of one."""
 
 import concurrent.futures
-import contextlib
-import http.client
 import json
 
-from cluster import until
-from steps.scenario import equal, scenario
-from steps.topic import Topic
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.topic import Topic
+from tests.harness.cluster import until
 
 KEYS_TOPIC = "__millstream_requests"
 
 
 def post(node, topic, key):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=120)) as connection:
-        headers = {"content-type": "application/octet-stream", "idempotency-key": key}
-        connection.request("POST", f"/api/v1/topics/{topic.name}/records", key, headers)
-        response = connection.getresponse()
-        return response.status, json.load(response)
+    headers = {"content-type": "application/octet-stream", "idempotency-key": key}
+    status, text = node.request("POST", f"topics/{topic.name}/records", key, headers)
+    return status, json.loads(text)
 
 
 def written_offset(node, topic, key):

@@ -2,10 +2,10 @@
 
 import json
 
-from pipeline_results import on_nodes
-from steps.latest import check_each_sees_every_write, latest
-from steps.scenario import contains, equal, scenario
-from steps.topic import NO_LEADER, Topic
+from tests.cluster.pipeline_results import on_nodes
+from tests.cluster.steps.latest import check_each_sees_every_write, latest
+from tests.cluster.steps.scenario import contains, equal, scenario
+from tests.cluster.steps.topic import NO_LEADER, Topic
 
 
 @scenario

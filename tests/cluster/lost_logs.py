@@ -3,10 +3,10 @@
 import shutil
 from contextlib import contextmanager
 
-from cluster import new_cluster_id, until, until_equal
-from steps.operator import Http
-from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import NO_LEADER, Topic, batch, numbered
+from tests.cluster.steps.operator import Http
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, scenario
+from tests.cluster.steps.topic import NO_LEADER, Topic, batch, numbered
+from tests.harness.cluster import new_cluster_id, until, until_equal
 
 VALUES = numbered(12)
 KAFKA_STORAGE_ERROR = 56

@@ -2,14 +2,14 @@
 
 import shutil
 
-from acl_matrix import acl
-from cluster import BROKER, COMBINED, Cluster, new_cluster_id, until_equal
-from group_protocols import AUTHORIZER, USER
-from steps import quorum
-from steps.admin import ALL_BROKERS, Admin, config_on
-from steps.errors import Error
-from steps.scenario import NO_TIMEOUTS, contains, equal, scenario
-from steps.topic import batch
+from tests.cluster.acl_matrix import acl
+from tests.cluster.group_protocols import AUTHORIZER, USER
+from tests.cluster.steps import quorum
+from tests.cluster.steps.admin import ALL_BROKERS, Admin, config_on
+from tests.cluster.steps.errors import Error
+from tests.cluster.steps.scenario import NO_TIMEOUTS, contains, equal, scenario
+from tests.cluster.steps.topic import batch
+from tests.harness.cluster import BROKER, COMBINED, Cluster, new_cluster_id, until_equal
 
 
 def registrations(node):

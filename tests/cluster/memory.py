@@ -13,16 +13,17 @@ import re
 import threading
 import time
 
-import wire
-from cluster import WAIT_SECONDS, until, until_equal
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
-from pipeline_results import ONE_NODE
-from server import claim_port
-from steps.crowd import MIB, Clients, Crowd, Ports
-from steps.load import client_config
-from steps.pipelines import Pipelines, Ten
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import run
+
+from tests.cluster.pipeline_results import ONE_NODE
+from tests.cluster.steps.crowd import MIB, Clients, Crowd, Ports
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.pipelines import Pipelines, Ten
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import run
+from tests.harness import wire
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
+from tests.harness.server import claim_port
 
 PARTITIONS = 50
 # A batch has about 1 MB, as librdkafka makes them.

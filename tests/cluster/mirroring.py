@@ -5,15 +5,16 @@ import itertools
 import subprocess
 import time
 
-import server as harness
-from cluster import WAIT_SECONDS, claim_port, until
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
-from frameworks import PARTITIONS, PROGRESS_SECONDS_MAX, QUICK_WORKER, SETTINGS, restart_broker
-from steps.java import Program
-from steps.load import client_config
-from steps.scenario import equal, extended_scenario
-from workers import apache_kafka
+
+from tests.cluster.frameworks import PARTITIONS, PROGRESS_SECONDS_MAX, QUICK_WORKER, SETTINGS, restart_broker
+from tests.cluster.steps.java import Program
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.scenario import equal, extended_scenario
+from tests.cluster.workers import apache_kafka
+from tests.harness import server as harness
+from tests.harness.cluster import WAIT_SECONDS, claim_port, until
 
 TOPIC = "orders"
 CONFIGS = {"retention.ms": "86400000", "max.message.bytes": "2000000"}

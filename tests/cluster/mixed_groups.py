@@ -2,14 +2,14 @@
 
 import struct
 
-import server as harness
-from acl_matrix import DENY, PASSWORD, PLAIN_MODULE, acl
-from broker import TIMEOUT_MS, Broker, Error, final_answer
-from cluster import COMBINED
-from group_protocols import AUTHORIZER, USER, set_acls
-from members import ACCEPT, CLOSE, ENDLESS_MS, ConsumerMember, ShareSession, settle
-from steps.scenario import equal, scenario
-from steps.share_group import SETTINGS, Queue
+from tests.clients.protocol.broker import TIMEOUT_MS, Broker, Error, final_answer
+from tests.clients.protocol.members import ACCEPT, CLOSE, ENDLESS_MS, ConsumerMember, ShareSession, settle
+from tests.cluster.acl_matrix import DENY, PASSWORD, PLAIN_MODULE, acl
+from tests.cluster.group_protocols import AUTHORIZER, USER, set_acls
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.share_group import SETTINGS, Queue
+from tests.harness import server as harness
+from tests.harness.cluster import COMBINED
 
 NO_USER_DATA = struct.pack(">i", -1)
 

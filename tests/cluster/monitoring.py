@@ -1,9 +1,9 @@
 """Every broker has the statistics of the whole cluster."""
 
-from cluster import until, until_equal
-from steps.group import OFFSETS_TOPIC, Group
-from steps.scenario import equal, scenario
-from steps.topic import Topic
+from tests.cluster.steps.group import OFFSETS_TOPIC, Group
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.topic import Topic
+from tests.harness.cluster import until, until_equal
 
 
 def columns(node, kind, *fields):

@@ -1,15 +1,14 @@
 """Reads and streaming writes of a topic that has an offline partition."""
 
-import contextlib
-import http.client
 import json
 import subprocess
 import urllib.parse
 
-import server as harness
-from cluster import WAIT_SECONDS, until
-from steps.scenario import contains, equal, scenario
-from steps.topic import NO_LEADER
+from tests.cluster.steps.scenario import contains, equal, scenario
+from tests.cluster.steps.topic import NO_LEADER
+from tests.harness import server as harness
+from tests.harness.cluster import WAIT_SECONDS, until
+from tests.harness.http_api import Endpoint
 
 
 def values(page):
@@ -62,9 +61,8 @@ def a_stream_that_an_outage_interrupts_gets_503_with_its_reports(cluster, admin)
     until(lambda: topic.seen_by(first)[1].leader == NO_LEADER, "partition 1 is offline")
 
     body = '{"partition":0,"value":1}\n{"partition":1,"value":2}\n'
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", first.http_port, timeout=3 * WAIT_SECONDS)) as connection:
-        connection.request("POST", "/api/v1/topics/orders/records", body, {"content-type": "application/x-ndjson"})
-        response = connection.getresponse()
+    patient = Endpoint.at(first.http, response_seconds_max=3 * WAIT_SECONDS)
+    with patient.open("POST", "topics/orders/records", body, {"content-type": "application/x-ndjson"}) as response:
         stored, failed, summary = map(json.loads, response.read().splitlines())
 
     equal((503, "1"), (response.status, response.headers["retry-after"]), "the status")

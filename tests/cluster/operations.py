@@ -4,13 +4,13 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-import server as harness
-from cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, Cluster, claim_port, until, until_equal
-from steps import quorum
-from steps.admin import THROTTLE_SIDES, Admin, config_on
-from steps.operator import CommandLine, Http, expect_refusal
-from steps.scenario import NO_TIMEOUTS, contains, equal, extended_scenario, scenario
-from steps.topic import NO_LEADER, all_topics, numbered
+from tests.cluster.steps import quorum
+from tests.cluster.steps.admin import THROTTLE_SIDES, Admin, config_on
+from tests.cluster.steps.operator import CommandLine, Http, expect_refusal
+from tests.cluster.steps.scenario import NO_TIMEOUTS, contains, equal, extended_scenario, scenario
+from tests.cluster.steps.topic import NO_LEADER, all_topics, numbered
+from tests.harness import server as harness
+from tests.harness.cluster import BROKER, COMBINED, CONTROLLER, WAIT_SECONDS, Cluster, claim_port, until, until_equal
 
 
 def both(node):

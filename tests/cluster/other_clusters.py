@@ -9,15 +9,23 @@ import os
 import subprocess
 import types
 
-import server as harness
-from cluster import COMBINED, WAIT_SECONDS, claim_port, until, until_equal
-from identity_provider import CLIENT_ID, CLIENT_SECRET, Provider
-from steps.kafka_tools import PEER
-from steps.pipelines import Pipelines
-from steps.scenario import contains, equal, extended_scenario, java_scenario, scenario
-from steps.security import run
-from steps.version_relay import REDPANDA, VersionRelay
-from workers import MODULE, Shop, apache_kafka, check_requests_across_workers, committed, freeze_past_session, start_workers
+from tests.cluster.steps.kafka_tools import PEER
+from tests.cluster.steps.pipelines import Pipelines
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, java_scenario, scenario
+from tests.cluster.steps.security import run
+from tests.cluster.steps.version_relay import REDPANDA, VersionRelay
+from tests.cluster.workers import (
+    MODULE,
+    Shop,
+    apache_kafka,
+    check_requests_across_workers,
+    committed,
+    freeze_past_session,
+    start_workers,
+)
+from tests.harness import server as harness
+from tests.harness.cluster import COMBINED, WAIT_SECONDS, claim_port, until, until_equal
+from tests.harness.identity_provider import CLIENT_ID, CLIENT_SECRET, Provider
 
 OAUTH = "org.apache.kafka.common.security.oauthbearer"
 NO_TOPIC_ID = b'"AAAAAAAAAAAAAAAAAAAAAA"'

@@ -4,12 +4,11 @@ import contextlib
 import itertools
 import json
 import subprocess
-import urllib.request
 
-import server as harness
-from cluster import WAIT_SECONDS
-from steps.scenario import equal, scenario
-from steps.topic import numbered
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.topic import numbered
+from tests.harness import server as harness
+from tests.harness.cluster import WAIT_SECONDS
 
 
 @contextlib.contextmanager
@@ -23,9 +22,8 @@ def command(bootstrap, *words):
 
 
 def event_stream(node, topic):
-    url = f"http://127.0.0.1:{node.http_port}/api/v1/topics/{topic.name}/records?from=earliest&value_format=text"
-    request = urllib.request.Request(url, headers={"accept": "text/event-stream"})
-    return urllib.request.urlopen(request, timeout=WAIT_SECONDS)
+    path = f"topics/{topic.name}/records?from=earliest&value_format=text"
+    return node.open("GET", path, headers={"accept": "text/event-stream"})
 
 
 @scenario

@@ -5,10 +5,10 @@ The default scenario and those beside each kind of Kafka cluster have every seve
 
 import contextlib
 
-from other_clusters import hosted_kafka, redpanda_versions
-from steps.pipelines import Pipelines, Ten
-from steps.scenario import extended_scenario, scenario
-from workers import apache_kafka, expect_members, start_workers
+from tests.cluster.other_clusters import hosted_kafka, redpanda_versions
+from tests.cluster.steps.pipelines import Pipelines, Ten
+from tests.cluster.steps.scenario import extended_scenario, scenario
+from tests.cluster.workers import apache_kafka, expect_members, start_workers
 
 ONE_NODE = {"transaction.state.log.num.partitions": 3}
 THREE_NODES = ONE_NODE | {"default.replication.factor": 3, "min.insync.replicas": 2}

@@ -3,14 +3,14 @@
 import collections
 import random
 
-from api_client import Problem
-from cluster import BROKER, until, until_equal
-from pipeline_results import ONE_NODE, on_nodes
-from processors import KEEP, upload
-from steps.pipeline_cases import MINUTE_MS, Expected, Record, rfc3339
-from steps.pipelines import Pipelines, Writer, total
-from steps.scenario import contains, equal, scenario
-from steps.topic import Topic
+from tests.cluster.pipeline_results import ONE_NODE, on_nodes
+from tests.cluster.processors import KEEP, upload
+from tests.cluster.steps.pipeline_cases import MINUTE_MS, Expected, Record, rfc3339
+from tests.cluster.steps.pipelines import Pipelines, Writer, total
+from tests.cluster.steps.scenario import contains, equal, scenario
+from tests.cluster.steps.topic import Topic
+from tests.harness.api_client import Problem
+from tests.harness.cluster import BROKER, until, until_equal
 
 START_MS = 1_700_000_040_000
 REVENUE_TOPICS = """

@@ -2,10 +2,10 @@
 
 from collections import Counter
 
-from cluster import until_equal
-from steps.errors import Error, refused
-from steps.scenario import equal, scenario
-from steps.topic import all_topics
+from tests.cluster.steps.errors import Error, refused
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.topic import all_topics
+from tests.harness.cluster import until_equal
 
 
 def replicas_per_broker(partitions):

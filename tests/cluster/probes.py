@@ -1,8 +1,8 @@
 """What the probes of a node answer while it starts."""
 
-from cluster import Cluster, Node, until
-from steps.admin import Admin
-from steps.scenario import NO_TIMEOUTS, contains, equal, scenario
+from tests.cluster.steps.admin import Admin
+from tests.cluster.steps.scenario import NO_TIMEOUTS, contains, equal, scenario
+from tests.harness.cluster import Cluster, Node, until
 
 
 def expect_waiting(node: Node, reason: str) -> None:

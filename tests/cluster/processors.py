@@ -5,12 +5,11 @@ import concurrent.futures
 import json
 import re
 import tarfile
-import urllib.request
 
-import server as harness
-from cluster import BROKER, until_equal
-from steps.scenario import NO_TIMEOUTS, contains, equal, extended_scenario, scenario
-from steps.topic import Topic
+from tests.cluster.steps.scenario import NO_TIMEOUTS, contains, equal, extended_scenario, scenario
+from tests.cluster.steps.topic import Topic
+from tests.harness import server as harness
+from tests.harness.cluster import BROKER, until_equal
 
 MODULES = harness.TESTS / "released" / "7a3e414" / "plugins.tar.xz"
 WINDOW_MS = 60_000
@@ -168,8 +167,7 @@ def every_broker_has_the_logs_and_the_sums_of_all(cluster, admin):
     equal(["1", "1", "1"], written, "the records that each broker has written")
 
     position = log(first)["next"]
-    url = f"http://127.0.0.1:{first.http_port}/api/v1/processors/loud/logs?from={position}"
-    with urllib.request.urlopen(urllib.request.Request(url, headers={"accept": "text/event-stream"}), timeout=60) as stream:
+    with first.open("GET", f"processors/loud/logs?from={position}", headers={"accept": "text/event-stream"}) as stream:
         shout(1)
         events = (json.loads(line[6:]) for line in stream if line.startswith(b'data: {"sequence"'))
         equal([(2, 1)], next(found for it in events if (found := shouts([it]))), "the first new entry of the stream")

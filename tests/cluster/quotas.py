@@ -6,11 +6,12 @@ import re
 import socket
 import time
 
-from cluster import WAIT_SECONDS, until, until_equal
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import KAFKA_PORT, Secured, send
+
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import KAFKA_PORT, Secured, send
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
 
 RECORDS = "topics/orders/records"
 BATCH = {"records": [{"value": {"user": "x" * 1000}}] * 12}

@@ -1,11 +1,11 @@
 """Moving replicas between brokers."""
 
-from cluster import until, until_equal
-from steps import quorum
-from steps.admin import THROTTLE_SIDES
-from steps.load import LibrdkafkaLoad
-from steps.scenario import equal, scenario
-from steps.topic import numbered
+from tests.cluster.steps import quorum
+from tests.cluster.steps.admin import THROTTLE_SIDES
+from tests.cluster.steps.load import LibrdkafkaLoad
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.topic import numbered
+from tests.harness.cluster import until, until_equal
 
 VALUES = numbered(10, size=2000)
 # At this rate in bytes per second, copying the values takes longer than a scenario can last.

@@ -3,10 +3,10 @@
 import collections
 import time
 
-import server as harness
-from cluster import until_equal
-from processors import KEEP, upload
-from steps.scenario import scenario
+from tests.cluster.processors import KEEP, upload
+from tests.cluster.steps.scenario import scenario
+from tests.harness import server as harness
+from tests.harness.cluster import until_equal
 
 DAY_MS, FIRST_MS = 86_400_000, 1_700_006_400_000
 FAST_MS = 12_000

@@ -6,11 +6,11 @@ import re
 import shutil
 import subprocess
 
-import server as harness
-from cluster import WAIT_SECONDS, Cluster, until, until_equal
-from steps.operator import CommandLine
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.topic import NO_LEADER, Topic, numbered
+from tests.cluster.steps.operator import CommandLine
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.topic import NO_LEADER, Topic, numbered
+from tests.harness import server as harness
+from tests.harness.cluster import WAIT_SECONDS, Cluster, until, until_equal
 
 VALUES = numbered(20)
 SETTINGS = {"min.insync.replicas": 2, "broker.session.timeout.ms": 4000}

@@ -3,12 +3,12 @@
 import shutil
 import subprocess
 
-import server as harness
-from cluster import until, until_equal
-from steps.errors import Error
-from steps.operator import CommandLine
-from steps.scenario import NO_TIMEOUTS, READS_IN_RACK, equal, scenario
-from steps.topic import NO_LEADER, numbered, records_in
+from tests.cluster.steps.errors import Error
+from tests.cluster.steps.operator import CommandLine
+from tests.cluster.steps.scenario import NO_TIMEOUTS, READS_IN_RACK, equal, scenario
+from tests.cluster.steps.topic import NO_LEADER, numbered, records_in
+from tests.harness import server as harness
+from tests.harness.cluster import until, until_equal
 
 VALUES = numbered(12, size=200)
 SMALL_SEGMENTS = {"internal.segment.bytes": 1024}

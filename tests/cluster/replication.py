@@ -2,13 +2,14 @@
 
 import contextlib
 
-import wire
-from cluster import WAIT_SECONDS, until, until_equal
 from confluent_kafka import Consumer, TopicPartition
-from steps.errors import Error, succeeds
-from steps.load import client_config
-from steps.scenario import NO_TIMEOUTS, READS_IN_RACK, equal, scenario
-from steps.topic import TIMEOUT_MS, numbered, records_in
+
+from tests.cluster.steps.errors import Error, succeeds
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.scenario import NO_TIMEOUTS, READS_IN_RACK, equal, scenario
+from tests.cluster.steps.topic import TIMEOUT_MS, numbered, records_in
+from tests.harness import wire
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
 
 EAGER_CLEANUP = {"log.initial.task.delay.ms": 0, "log.retention.check.interval.ms": 50, "log.cleaner.backoff.ms": 50}
 # With values of this size, every segment holds one batch.

@@ -1,8 +1,8 @@
 """Any broker replays and shadows a processor whose tasks run on other brokers."""
 
-from cluster import until, until_equal
-from processors import Lists
-from steps.scenario import scenario
+from tests.cluster.processors import Lists
+from tests.cluster.steps.scenario import scenario
+from tests.harness.cluster import until, until_equal
 
 
 @scenario

@@ -3,9 +3,9 @@
 import concurrent.futures
 import contextlib
 
-from steps.load import JavaLoad, LibrdkafkaLoad
-from steps.scenario import extended_scenario, scenario
-from steps.topic import all_topics
+from tests.cluster.steps.load import JavaLoad, LibrdkafkaLoad
+from tests.cluster.steps.scenario import extended_scenario, scenario
+from tests.cluster.steps.topic import all_topics
 
 
 def roll(cluster, admin, load_kind):

@@ -6,12 +6,13 @@ import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import WAIT_SECONDS, until, until_equal
 from confluent_kafka import Consumer, KafkaError, TopicPartition
-from http_logins import RECORDS, cluster_id, with_token
-from security import INSTANCE, READS, WRITES, values
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import KAFKA_PORT, Secured, consume, refusal, run
+
+from tests.cluster.http_logins import RECORDS, cluster_id, with_token
+from tests.cluster.security import INSTANCE, READS, WRITES, values
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import KAFKA_PORT, Secured, consume, refusal, run
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
 
 # A little more than a node trusts its users and ACLs without a controller.
 LEASE_SECONDS = 5.5

@@ -4,15 +4,15 @@ import contextlib
 import json
 import subprocess
 
-import server as harness
-from cluster import BROKER, until, until_equal
-from schemas import TOPIC, Subjects, delete_for_good, register, schema
-from steps.load import client_config
-from steps.pipelines import Pipelines, total
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import produce
-from steps.topic import NO_LEADER, Topic
-from workers import apache_kafka, avro_bytes, avro_record, committed, tasks
+from tests.cluster.schemas import TOPIC, Subjects, delete_for_good, register, schema
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.pipelines import Pipelines, total
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import produce
+from tests.cluster.steps.topic import NO_LEADER, Topic
+from tests.cluster.workers import apache_kafka, avro_bytes, avro_record, committed, tasks
+from tests.harness import server as harness
+from tests.harness.cluster import BROKER, until, until_equal
 
 SCHEMA_TOUR = harness.ROOT / "target" / "plugins" / "schema-tour.wasm"
 COPY = {"input": "orders", "output": "copy", "rekey": {"field": "confidential"}, "from": "earliest"}

@@ -9,16 +9,16 @@ import struct
 import subprocess
 import threading
 
-import server as harness
-import wire
-from cluster import WAIT_SECONDS, Node, until, until_equal
-from processors import at_once
-from steps.errors import TRANSIENT, succeeds
-from steps.group import Group
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import Secured
-from steps.topic import NO_LEADER, Topic
-from tombstones import COMPACTED
+from tests.cluster.processors import at_once
+from tests.cluster.steps.errors import TRANSIENT, succeeds
+from tests.cluster.steps.group import Group
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import Secured
+from tests.cluster.steps.topic import NO_LEADER, Topic
+from tests.cluster.tombstones import COMPACTED
+from tests.harness import server as harness
+from tests.harness import wire
+from tests.harness.cluster import WAIT_SECONDS, Node, until, until_equal
 
 TOPIC = "_schemas"
 UNKNOWN_SUBJECT, UNKNOWN_SCHEMA, NOT_PERMITTED, UNAVAILABLE = 40401, 40403, 42205, 50002

@@ -4,12 +4,12 @@ import collections
 import json
 import random
 
-from manual import Page, Shell
-from steps.pipeline_cases import Expected, Record
-from pipeline_results import on_nodes
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import Secured
-from workers import apache_kafka, start_workers
+from tests.cluster.pipeline_results import on_nodes
+from tests.cluster.steps.pipeline_cases import Expected, Record
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import Secured
+from tests.cluster.workers import apache_kafka, start_workers
+from tests.harness.manual import Page, Shell
 
 VISITS = """
 topics:

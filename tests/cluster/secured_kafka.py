@@ -1,15 +1,17 @@
 """Workers beside a secured Apache Kafka, and a Kafka broker in a secured cluster."""
 
-import server as harness
-from beside_kafka import KafkaNode
-from cluster import BROKER, until, until_equal
 from confluent_kafka import Producer
-from security import INSTANCE, READS, expect_stream_to_end, new_authority, values
-from steps import kafka_tools
-from steps.load import client_config
-from steps.scenario import contains, equal, extended_scenario
-from steps.security import KAFKA_PORT, STORE_PASSWORD, Https, Secured, User, consume, produce, refusal, run, send
-from workers import apache_kafka
+
+from tests.cluster.beside_kafka import KafkaNode
+from tests.cluster.security import INSTANCE, READS, expect_stream_to_end, new_authority, values
+from tests.cluster.steps import kafka_tools
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.scenario import contains, equal, extended_scenario
+from tests.cluster.steps.security import KAFKA_PORT, STORE_PASSWORD, Secured, User, consume, produce, refusal, run, send
+from tests.cluster.workers import apache_kafka
+from tests.harness import server as harness
+from tests.harness.cluster import BROKER, until, until_equal
+from tests.harness.http_api import Endpoint
 
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
@@ -67,7 +69,7 @@ class SecuredKafka:
         worker.launch()
 
         def api(caller=None):
-            return Https("127.0.0.1", worker.http_port, self.authority.context(), caller.headers if caller else {})
+            return Endpoint("127.0.0.1", worker.http_port, self.authority.context(), caller.headers if caller else {})
 
         until_equal(200, lambda: api().status("GET", "/health/ready"), f"the readiness of {worker}")
         return api

@@ -3,12 +3,12 @@
 import json
 import re
 
-import server as harness
-from cluster import until, until_equal
-from manual import Page, Shell
-from recovery import crash
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import Secured
+from tests.cluster.recovery import crash
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import Secured
+from tests.harness import server as harness
+from tests.harness.cluster import until, until_equal
+from tests.harness.manual import Page, Shell
 
 PAGES = [f"docs/operations/{name}.md" for name in ("cluster", "recovery", "disks")]
 # These write the configuration of open clusters, or start and stop nodes. `tests/install/run cluster` runs them.

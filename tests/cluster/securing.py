@@ -5,12 +5,13 @@ import shlex
 import threading
 import time
 
-import server as harness
-from cluster import until
 from confluent_kafka import Producer
-from steps.load import client_config
-from steps.scenario import equal, scenario
-from steps.security import Authority, User, consume, run, send
+
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.scenario import equal, scenario
+from tests.cluster.steps.security import Authority, User, consume, run, send
+from tests.harness import server as harness
+from tests.harness.cluster import until
 
 PARTITIONS = 3
 PROTOCOLS = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,CLIENTS:SASL_SSL,NODES:SSL,VOTERS:SSL"

@@ -11,25 +11,21 @@ import struct
 import time
 
 import kafka
-import server as harness
-from broker import BROKER_RESOURCE, Broker
-from cluster import COMBINED, WAIT_SECONDS, until, until_equal
 from confluent_kafka import KafkaError, Producer
-from identity_provider import AUDIENCE, ISSUER, Issuer, in_base64
 from kafka.net.sasl.oauth import AbstractTokenProvider
-from messages import SCHEMAS, schema
-from processors import at_once
-from steps import kafka_tools
-from steps.errors import Error, Refused
-from steps.load import client_config
-from steps.scenario import contains, equal, extended_scenario, scenario
-from steps.security import (
+
+from tests.clients.protocol.broker import BROKER_RESOURCE, Broker
+from tests.cluster.processors import at_once
+from tests.cluster.steps import kafka_tools
+from tests.cluster.steps.errors import Error, Refused
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import (
     HTTP_PORT,
     KAFKA_PORT,
     KEY_PASSWORD,
     STORE_PASSWORD,
     Authority,
-    Https,
     Secured,
     User,
     consume,
@@ -38,6 +34,11 @@ from steps.security import (
     run,
     send,
 )
+from tests.harness import server as harness
+from tests.harness.cluster import COMBINED, WAIT_SECONDS, until, until_equal
+from tests.harness.http_api import Endpoint
+from tests.harness.identity_provider import AUDIENCE, ISSUER, Issuer, in_base64
+from tests.harness.messages import SCHEMAS, schema
 
 DENIED = "TOPIC_AUTHORIZATION_FAILED"
 SASL_AUTHENTICATION_FAILED = 58
@@ -408,7 +409,7 @@ class Listeners:
         return client_config(self.addresses[name], tls | (settings or {}))
 
     def https(self, headers=None, certificate=None):
-        return Https("127.0.0.1", self.node.http_port, self.authority.context(certificate), headers or {})
+        return Endpoint("127.0.0.1", self.node.http_port, self.authority.context(certificate), headers or {})
 
     def expect_ada(self, name, settings, **python_settings):
         """Both clients get the rights of `ada`, and no more."""

@@ -11,16 +11,17 @@ import subprocess
 import threading
 
 import requests
-import server as harness
 from cloudevents.core.bindings import http as http_binding
 from cloudevents.core.bindings import kafka as kafka_binding
 from cloudevents.core.v1.event import CloudEvent
-from cluster import until, until_equal
-from steps.scenario import equal, extended_scenario, scenario
-from steps.security import run
-from steps.topic import Topic
-from steps.transaction import STATE_TOPIC
-from workers import committed
+
+from tests.cluster.steps.scenario import equal, extended_scenario, scenario
+from tests.cluster.steps.security import run
+from tests.cluster.steps.topic import Topic
+from tests.cluster.steps.transaction import STATE_TOPIC
+from tests.cluster.workers import committed
+from tests.harness import server as harness
+from tests.harness.cluster import until, until_equal
 
 SETTINGS = {"transaction.state.log.num.partitions": 3}
 ALL_IN_SYNC = {"min.insync.replicas": 3}

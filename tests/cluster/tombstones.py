@@ -2,10 +2,10 @@
 
 import shutil
 
-import wire
-from cluster import until
-from steps.scenario import contains, equal, scenario
-from steps.topic import NO_LEADER
+from tests.cluster.steps.scenario import contains, equal, scenario
+from tests.cluster.steps.topic import NO_LEADER
+from tests.harness import wire
+from tests.harness.cluster import until
 
 COMPACTED = {
     "cleanup.policy": "compact",

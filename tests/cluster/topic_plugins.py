@@ -1,10 +1,10 @@
 """A pipeline uses the serdes and the partitioner of its topics on any node, and on a worker."""
 
-from cluster import until, until_equal
-from pipeline_results import on_nodes
-from steps.pipelines import Pipelines
-from steps.scenario import extended_scenario
-from workers import apache_kafka, start_workers
+from tests.cluster.pipeline_results import on_nodes
+from tests.cluster.steps.pipelines import Pipelines
+from tests.cluster.steps.scenario import extended_scenario
+from tests.cluster.workers import apache_kafka, start_workers
+from tests.harness.cluster import until, until_equal
 
 ZIPS = ["80331", 80331, "01067", 10115, "true", "SW1A"]
 COUNT = {"aggregate": {"window": {"type": "global"}, "fields": {"orders": "count()"}}}

@@ -3,12 +3,12 @@
 import copy
 import itertools
 
-from cluster import until_equal
-from steps.errors import Error, refused
-from steps.group import NO_OFFSET, OFFSETS_TOPIC, Group
-from steps.scenario import equal, extended_scenario, scenario
-from steps.topic import NO_LEADER, Topic
-from steps.transaction import STATE_TOPIC, V1, V2, Connection, RawProducer
+from tests.cluster.steps.errors import Error, refused
+from tests.cluster.steps.group import NO_OFFSET, OFFSETS_TOPIC, Group
+from tests.cluster.steps.scenario import equal, extended_scenario, scenario
+from tests.cluster.steps.topic import NO_LEADER, Topic
+from tests.cluster.steps.transaction import STATE_TOPIC, V1, V2, Connection, RawProducer
+from tests.harness.cluster import until_equal
 
 # All transactions have one coordinator, and so have all groups.
 SETTINGS = {

@@ -4,13 +4,13 @@ import json
 import subprocess
 import urllib.parse
 
-import server as harness
-from cluster import WAIT_SECONDS, until, until_equal
-from idempotency_keys import KEYS_TOPIC, written_offset
-from processors import Lists
-from steps.group import OFFSETS_TOPIC, Group
-from steps.scenario import contains, equal, scenario
-from steps.topic import NO_LEADER, Topic
+from tests.cluster.idempotency_keys import KEYS_TOPIC, written_offset
+from tests.cluster.processors import Lists
+from tests.cluster.steps.group import OFFSETS_TOPIC, Group
+from tests.cluster.steps.scenario import contains, equal, scenario
+from tests.cluster.steps.topic import NO_LEADER, Topic
+from tests.harness import server as harness
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
 
 NEW = ["new-1", "new-2", "new-3", "new-4"]
 

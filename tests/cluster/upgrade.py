@@ -10,17 +10,17 @@ import re
 import tarfile
 import threading
 
-import script_modules
-import server as harness
-from cluster import BROKER, until, until_equal
-from steps.errors import Error, Refused
-from steps.group import TRANSACTION_KEY, coordinator_of
-from steps.load import LibrdkafkaLoad
-from steps.operator import CommandLine
-from steps.producers import JavaProducer, both_clients
-from steps.scenario import contains, equal, extended_scenario
-from steps.topic import all_topics, batch, new_producer_id
-from workers import apache_kafka, expect_members
+from tests.cluster.steps.errors import Error, Refused
+from tests.cluster.steps.group import TRANSACTION_KEY, coordinator_of
+from tests.cluster.steps.load import LibrdkafkaLoad
+from tests.cluster.steps.operator import CommandLine
+from tests.cluster.steps.producers import JavaProducer, both_clients
+from tests.cluster.steps.scenario import contains, equal, extended_scenario
+from tests.cluster.steps.topic import all_topics, batch, new_producer_id
+from tests.cluster.workers import apache_kafka, expect_members
+from tests.harness import script_modules
+from tests.harness import server as harness
+from tests.harness.cluster import BROKER, until, until_equal
 
 OLD_BINARY = os.environ.get("OLD_MILLSTREAM")
 MODULES = harness.TESTS / "released" / "dd51b38" / "plugins.tar.xz"

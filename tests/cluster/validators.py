@@ -1,9 +1,9 @@
 """Every broker enforces the validators of its partitions, also after a restart."""
 
-from cluster import until_equal
-from processors import upload
-from steps.scenario import NO_TIMEOUTS, equal, scenario
-from steps.topic import Topic, batch, new_producer_id
+from tests.cluster.processors import upload
+from tests.cluster.steps.scenario import NO_TIMEOUTS, equal, scenario
+from tests.cluster.steps.topic import Topic, batch, new_producer_id
+from tests.harness.cluster import until_equal
 
 LEADER_NOT_AVAILABLE, INVALID_RECORD = 5, 87
 GOOD, LATER, BAD = '{"id":1}', '{"id":2}', "{}"

@@ -8,25 +8,26 @@ import random
 import re
 import shutil
 import threading
-from time import sleep
 import types
 import uuid
+from time import sleep
 
-import server as harness
-import wire
-from atomic_writes import written
-from beside_kafka import SETTINGS as MIXED_SETTINGS
-from beside_kafka import UNSERVED_FEATURES, add_kafka
-from cluster import BROKER, CONTROLLER, until, until_equal
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from processors import KEEP, WINDOW_MS, at_once, specification
-from schemas import framed
-from steps import transaction
-from steps.load import client_config
-from steps.pipelines import Pipelines, total
-from steps.scenario import contains, equal, extended_scenario, java_scenario, scenario
-from steps.security import HTTP_PORT, Secured, User, produce
-from steps.topic import all_topics
+
+from tests.cluster.atomic_writes import written
+from tests.cluster.beside_kafka import SETTINGS as MIXED_SETTINGS
+from tests.cluster.beside_kafka import UNSERVED_FEATURES, add_kafka
+from tests.cluster.processors import KEEP, WINDOW_MS, at_once, specification
+from tests.cluster.schemas import framed
+from tests.cluster.steps import transaction
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.pipelines import Pipelines, total
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, java_scenario, scenario
+from tests.cluster.steps.security import HTTP_PORT, Secured, User, produce
+from tests.cluster.steps.topic import all_topics
+from tests.harness import server as harness
+from tests.harness import wire
+from tests.harness.cluster import BROKER, CONTROLLER, until, until_equal
 
 MODULE = harness.ROOT / "demo" / "window-aggregates.wasm"
 PARTITIONS, USERS, ORDERS_PER_WINDOW = 3, 11, 500

@@ -7,8 +7,8 @@ record from another producer makes it skip one row.
 
 import time
 
-from api_client import Unreachable
-from murmur2 import partition_of
+from tests.harness.api_client import Unreachable
+from tests.harness.murmur2 import partition_of
 
 ROWS_PER_REQUEST_MAX = 500
 # The interval between the requests of a paced feed, and between attempts to reconnect.

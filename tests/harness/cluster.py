@@ -13,9 +13,6 @@ A node dies with the thread that started it, so start nodes from the main thread
 """
 
 import base64
-import contextlib
-import http.client
-import json
 import os
 import pathlib
 import re
@@ -25,9 +22,10 @@ import subprocess
 import tempfile
 import time
 
-import server
-from messages import Request
-from server import ServerError, claim_port
+from tests.harness import server
+from tests.harness.http_api import HttpApi
+from tests.harness.messages import Request
+from tests.harness.server import ServerError, claim_port
 
 BROKER, CONTROLLER, COMBINED = "broker", "controller", "broker,controller"
 FIRST_CONTROLLER_ID = 101
@@ -63,7 +61,7 @@ def until_equal(expected, probe, what):
     until(probe, f"{what} is {expected!r:.2000}", lambda found: found == expected)
 
 
-class Node:
+class Node(HttpApi):
     """One node. It keeps its ports across restarts. Each start reads `settings`, where None omits a key."""
 
     ready_line = READY_LINE
@@ -185,23 +183,6 @@ class Node:
 
     def live_brokers(self):
         return {broker["NodeId"] for broker in self.call("metadata", 12)["Brokers"]}
-
-    def request(self, method, path, body=None):
-        """Sends an HTTP request and returns the status and the text. A relative path is below /api/v1."""
-        headers = {"content-type": "application/wasm" if isinstance(body, bytes) else "application/json"}
-        body = json.dumps(body) if isinstance(body, dict) else body
-        connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=server.READY_SECONDS_MAX)
-        with contextlib.closing(connection):
-            connection.request(method, path if path.startswith("/") else f"/api/v1/{path}", body, headers)
-            response = connection.getresponse()
-            return response.status, response.read().decode()
-
-    def api(self, method, path, body=None):
-        """Sends an HTTP request that must succeed and returns the parsed body."""
-        status, text = self.request(method, path, body)
-        if status >= 300 or status == http.HTTPStatus.MULTI_STATUS:
-            raise ServerError(f"{method} {path} on {self} returned {status}: {text}")
-        return json.loads(text) if text else None
 
     def _signal(self, number):
         if self.process.poll() is not None:

@@ -16,7 +16,7 @@ import signal
 import subprocess
 import textwrap
 
-import server
+from tests.harness import server
 
 COMMAND_SECONDS_MAX = 200
 BLOCK = re.compile(r"^```(\w*)\n((?s:.*?))^```$|(?<=\n\n)((?: {4}.*\n)+)", re.M)

@@ -12,7 +12,7 @@ import time
 import confluent_kafka
 import confluent_kafka.admin
 
-import server as harness
+from tests.harness import server as harness
 
 PARTITIONS_A_TOPIC = 1000
 WAIT_SECONDS = 600

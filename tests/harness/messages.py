@@ -9,7 +9,7 @@ import io
 import socket
 import struct
 
-from server import ROOT
+from tests.harness.server import ROOT
 
 SCHEMAS = ROOT / "server" / "protocol" / "schemas" / "messages"
 FORMATS = {"bool": "?", "int8": "b", "int16": ">h", "uint16": ">H", "int32": ">i", "int64": ">q", "float64": ">d", "uuid": "16s"}

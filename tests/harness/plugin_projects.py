@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 
-import server
+from tests.harness import server
 
 ROOT = server.ROOT
 # The source file of a new project, and the source of an example, by language.

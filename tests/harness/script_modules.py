@@ -4,7 +4,7 @@ import gzip
 import json
 import os
 
-from plugin_projects import ROOT, wasm
+from tests.harness.plugin_projects import ROOT, wasm
 
 SDK = ROOT / "plugins/sdk/javascript"
 INTERPRETER = gzip.decompress((SDK / "interpreter.wasm.gz").read_bytes())

@@ -3,7 +3,7 @@
 `Millstream` runs this checkout's binary, `Kafka` runs Apache Kafka, and `Remote` uses a running server. Suites use only
 `bootstrap` and, to inspect files, `log_directory`. Standard library only.
 
-Manual use: `server.py start DIR [KEY=VALUE...]` prints the bootstrap address and runs until the server exits.
+Manual use: `tests/python -m tests.harness.server start DIR [KEY=VALUE...]` prints the bootstrap address and runs until the server exits.
 """
 
 import contextlib
@@ -18,7 +18,8 @@ import subprocess
 import sys
 import time
 
-import slow_sync
+from tests.harness import ServerError, slow_sync
+from tests.harness.http_api import HttpApi
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 ROOT = TESTS.parent
@@ -35,10 +36,6 @@ TEST_SETTINGS = {
     "log.segment.delete.delay.ms": "1000",
     "offsets.topic.num.partitions": "4",
 }
-
-
-class ServerError(Exception):
-    """The server failed to start, respond or stop."""
 
 
 _port_claims: list[socket.socket] = []
@@ -73,16 +70,6 @@ def binary():
         return pathlib.Path(named)
     target = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
     return target / "release" / "millstream"
-
-
-def use_venv():
-    """Runs the calling script again under the Python that has the client libraries, if this one is not it."""
-    python = TESTS / ".cache" / "venv" / "bin" / "python"
-    if pathlib.Path(sys.prefix) == python.parent.parent:
-        return
-    if not python.exists():
-        subprocess.run([TESTS / "setup", "packages", "python"], check=True)
-    os.execv(python, [str(python), *sys.argv])
 
 
 def _terminated(_signal, _frame):
@@ -136,7 +123,7 @@ def wait_for(holds, what, seconds=60):
         time.sleep(ASK_AGAIN_SECONDS)
 
 
-class Millstream:
+class Millstream(HttpApi):
     """One node with data in `directory`; the same ports for as long as the object lives, however often it starts."""
 
     name = "millstream"
@@ -158,6 +145,9 @@ class Millstream:
         self.bootstrap = f"127.0.0.1:{self.port}"
         self.http = f"http://127.0.0.1:{self.http_port}"
         self.process = None
+
+    def __repr__(self):
+        return f"the node at {self.http}"
 
     def command(self):
         listeners = f"PLAINTEXT://127.0.0.1:{self.port},CONTROLLER://127.0.0.1:{self.controller_port}"

@@ -3,7 +3,7 @@
 import json
 import shlex
 
-from isolation import run
+from tests.install.isolation import run
 
 
 class Image:

@@ -6,8 +6,8 @@ import shlex
 import shutil
 import subprocess
 
-import isolation
-from isolation import CACHE, SCRATCH, SYSTEM_PATH, run
+from tests.install import isolation
+from tests.install.isolation import CACHE, SCRATCH, SYSTEM_PATH, run
 
 RELEASE = platform.freedesktop_os_release()
 CODENAME = RELEASE.get("VERSION_CODENAME", "unknown")

@@ -7,14 +7,15 @@ import re
 import shutil
 import subprocess
 
-import usage
 from confluent_kafka import Consumer, KafkaError, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
-from container_file import Image
-from debian_root import Root
-from isolation import SCRATCH, run
-from manual import Page, Shell
-from usage import KAFKA, WAIT_SECONDS_MAX, listening, passed, running, succeeds, wait_for
+
+from tests.harness.manual import Page, Shell
+from tests.install import usage
+from tests.install.container_file import Image
+from tests.install.debian_root import Root
+from tests.install.isolation import SCRATCH, run
+from tests.install.usage import KAFKA, WAIT_SECONDS_MAX, listening, passed, running, succeeds, wait_for
 
 PAGE = Page("docs/guides/test-fixture.md")
 COMPOSE = dict(re.findall(r"^ +([A-Z_]+): (.*)", PAGE.block("services:"), re.M))

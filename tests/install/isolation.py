@@ -11,7 +11,6 @@ CACHE = REPOSITORY / "tests/.cache/install"
 # Empty on the host. Each isolated process mounts its own tmpfs here.
 SCRATCH = CACHE / "scratch"
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-sys.path.append(str(REPOSITORY / "tests/harness"))
 
 
 def run(*command, **options):

@@ -6,17 +6,16 @@ import re
 import shutil
 import sys
 
-import isolation
-import service_manager
-import usage
 from confluent_kafka import Producer
-from container_file import Image
-from debian_root import Root
-from fixtures import fixture
-from isolation import SCRATCH, run
-from manual import Page
-from tutorials import cluster, readme, security
-from usage import listening, passed, running, succeeds
+
+from tests.harness.manual import Page
+from tests.install import isolation, service_manager, usage
+from tests.install.container_file import Image
+from tests.install.debian_root import Root
+from tests.install.fixtures import fixture
+from tests.install.isolation import SCRATCH, run
+from tests.install.tutorials import cluster, readme, security
+from tests.install.usage import listening, passed, running, succeeds
 
 UNIT = "/usr/lib/systemd/system/millstream.service"
 ENABLED = "/etc/systemd/system/multi-user.target.wants/millstream.service"

@@ -8,8 +8,8 @@ import shlex
 import socket
 import subprocess
 
-from isolation import SYSTEM_PATH, run
-from usage import WAIT_SECONDS_MAX, http, running, succeeds, wait_for
+from tests.install.isolation import SYSTEM_PATH, run
+from tests.install.usage import WAIT_SECONDS_MAX, http, running, succeeds, wait_for
 
 
 @contextlib.contextmanager

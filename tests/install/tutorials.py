@@ -6,10 +6,10 @@ import os
 import re
 import signal
 
-import usage
-from isolation import REPOSITORY, SCRATCH, run
-from manual import Page, Shell
-from usage import http, passed, wait_for
+from tests.harness.manual import Page, Shell
+from tests.install import usage
+from tests.install.isolation import REPOSITORY, SCRATCH, run
+from tests.install.usage import http, passed, wait_for
 
 NODES = (1, 2, 3)
 SHOP_PIPELINE = """

@@ -5,16 +5,16 @@ import json
 import subprocess
 import tempfile
 import time
-import urllib.error
-import urllib.request
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from isolation import REPOSITORY, run
+
+from tests.harness.http_api import Endpoint
+from tests.install.isolation import REPOSITORY, run
 
 WAIT_SECONDS_MAX = 120
 KAFKA = {"bootstrap.servers": "127.0.0.1:9092"}
 VALUES = ["written-by-kafka", "written-by-http"]
-OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+NODE = Endpoint("127.0.0.1", 8080)
 
 
 def passed(what):
@@ -59,15 +59,10 @@ def running(command, is_ready, **options):
 
 
 def http(path, body=None, method=None):
-    is_module = isinstance(body, bytes)
-    data = body if body is None or is_module else json.dumps(body).encode()
-    headers = {"content-type": "application/wasm" if is_module else "application/json"}
-    request = urllib.request.Request(f"http://127.0.0.1:8080{path}", data, headers, method=method)
-    try:
-        with OPENER.open(request, timeout=WAIT_SECONDS_MAX) as response:
-            return json.load(response)
-    except urllib.error.HTTPError as error:
-        raise OSError(f"{path}: {error.code} {error.read().decode()}") from None
+    status, text = NODE.request(method or ("GET" if body is None else "POST"), path, body)
+    if status >= 300:
+        raise OSError(f"{path}: {status} {text}")
+    return json.loads(text)
 
 
 def records(topic):

@@ -9,11 +9,12 @@ import pathlib
 import time
 from typing import Any
 
-from cluster import until, until_equal
-from comparison import differences
 from confluent_kafka import KafkaError, KafkaException, Producer
-from node import TIMEOUT_SECONDS, Cases, Findings, Node
-from stored import START_MS
+
+from tests.harness.cluster import until, until_equal
+from tests.released.comparison import differences
+from tests.released.node import TIMEOUT_SECONDS, Cases, Findings, Node
+from tests.released.stored import START_MS
 
 MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
 SETTINGS = {
@@ -64,11 +65,11 @@ def fill(node: Node, _release: pathlib.Path) -> dict[str, Any]:
         node.create_topic(topic)
     node.write(OPEN, [{"value": 1, "timestamp": START_MS}])
     for user in USERS:
-        node.call("PUT", f"users/{user}", {"password": _password(user)})
+        node.api("PUT", f"users/{user}", {"password": _password(user)})
     for quota in QUOTAS:
-        node.call("PATCH", "quotas", quota)
-    node.call("POST", "acls", _of_topics([*ACLS, REMOVED_ACL]))
-    node.call("POST", "acls/remove", _of_topics([REMOVED_ACL]))
+        node.api("PATCH", "quotas", quota)
+    node.api("POST", "acls", _of_topics([*ACLS, REMOVED_ACL]))
+    node.api("POST", "acls/remove", _of_topics([REMOVED_ACL]))
 
     tokens = {
         "full": _create_token(node, "shop"),
@@ -77,12 +78,12 @@ def fill(node: Node, _release: pathlib.Path) -> dict[str, Any]:
         "expired": _create_token(node, "shop", expires_in_ms=1),
         "of the old password": _create_token(node, "changed"),
     }
-    node.call("DELETE", f"tokens/{tokens['revoked']['id']}")
-    node.call("PUT", "users/changed", {"password": "the-new-password"})
-    node.call("DELETE", "users/deleted")
+    node.api("DELETE", f"tokens/{tokens['revoked']['id']}")
+    node.api("PUT", "users/changed", {"password": "the-new-password"})
+    node.api("DELETE", "users/deleted")
 
     # This pipeline runs with the rights of its owner.
-    node.call("PUT", f"pipelines/{COPY}", {"from": OPEN, "steps": [{"map": "value * 10"}], "to": COPY}, _basic("shop"))
+    node.api("PUT", f"pipelines/{COPY}", {"from": OPEN, "steps": [{"map": "value * 10"}], "to": COPY}, _basic("shop"))
     until_equal([10], lambda: _copies(node), f"the content of {COPY}")
     return {"tokens": tokens, "found": _snapshot(node)}
 
@@ -90,7 +91,7 @@ def fill(node: Node, _release: pathlib.Path) -> dict[str, Any]:
 def _create_token(node: Node, user: str, **fields: Any) -> dict[str, Any]:
     until(lambda: node.request("GET", "whoami", None, _basic(user))[0] == 200, f"{user} can log in")
     name = f"token-{len(node.get('tokens')['tokens'])}"
-    return node.call("POST", "tokens", {"name": name, "expires_in_ms": TOKEN_LIFETIME_MS, **fields}, _basic(user))
+    return node.api("POST", "tokens", {"name": name, "expires_in_ms": TOKEN_LIFETIME_MS, **fields}, _basic(user))
 
 
 def _copies(node: Node) -> list[int]:

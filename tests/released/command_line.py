@@ -8,8 +8,8 @@ import os
 import re
 import subprocess
 
-import server as harness
-from node import TIMEOUT_SECONDS
+from tests.harness import server as harness
+from tests.released.node import TIMEOUT_SECONDS
 
 OPTION = re.compile(r"^ {2,6}(?:(-\w), )?(--[\w-]+)(?: <(\S+)>)?(.*(?:\n {8,}.*)*)", re.MULTILINE)
 # A flag without a default or a list of values is recorded with the first of these that it accepts.

@@ -3,12 +3,12 @@
 import pathlib
 from typing import Any
 
-from broker import Error
-from cluster import until
-from comparison import differences
-from members import ConsumerMember, settle
-from node import Cases, Node
-from routing import Router
+from tests.clients.protocol.broker import Error
+from tests.clients.protocol.members import ConsumerMember, settle
+from tests.harness.cluster import until
+from tests.released.comparison import differences
+from tests.released.node import Cases, Node
+from tests.released.routing import Router
 
 GROUP, TOPIC = "packers", "parcels"
 PARTITIONS = 4

@@ -9,17 +9,11 @@ import pathlib
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-import access
-import consumer_groups
-import node as single_node
-import pipelines
-import producers
-import queues
-import schemas
-import server as harness
-import three_nodes
-from cluster import Cluster
-from node import Cases, Node
+from tests.harness import server as harness
+from tests.harness.cluster import Cluster
+from tests.released import access, consumer_groups, pipelines, producers, queues, schemas, three_nodes
+from tests.released import node as single_node
+from tests.released.node import Cases, Node
 
 # The other files would take three nodes much CPU time, and their steps work as on one.
 CLUSTER_PIPELINE_FILES = ("windows.yaml", "held.yaml")
@@ -62,9 +56,14 @@ def running_cluster(archive: pathlib.Path | None = None, cluster_id: str | None 
 def fill(node: Node, release: pathlib.Path, pipeline_files: Sequence[str] = pipelines.ALL_FILES) -> dict[str, Any]:
     # Pipelines register schemas too. They come first, so that the deleted schema of `schemas` has the highest ID.
     recorded = {"pipelines": pipelines.fill(node, release, pipeline_files)}
-    return recorded | {subject.__name__: subject.fill(node, release) for subject in OTHER_SUBJECTS}
+    return recorded | {_name(subject): subject.fill(node, release) for subject in OTHER_SUBJECTS}
 
 
 def cases(node: Node, release: pathlib.Path, recorded: dict[str, Any]) -> Cases:
     for subject in (pipelines, *OTHER_SUBJECTS):
-        yield from subject.cases(node, release, recorded[subject.__name__])
+        yield from subject.cases(node, release, recorded[_name(subject)])
+
+
+def _name(subject):
+    """The key of a module's part in a recording."""
+    return subject.__name__.removeprefix("tests.released.")

@@ -3,9 +3,10 @@
 import json
 import re
 
-import plugins
-import server as harness
 from confluent_kafka.admin import ConfigSource
+
+from tests.harness import server as harness
+from tests.released import plugins
 
 # Setting one of these may prevent a start, because the node does not implement it.
 SECURITY_KEY = re.compile(r"ssl|sasl|security|authorizer|principal|delegation|reauth|policy\.class")
@@ -52,7 +53,7 @@ def metrics(node):
     node.create_topic("measured")
     node.write("measured", [{"key": "a", "value": "series"}], "text")
     body = {"module": module, "input": "measured", "from": "earliest", "output": "measured-results"}
-    node.call("PUT", "processors/measuring", {**body, "window": plugins.TUMBLING, "emit": "final"})
+    node.api("PUT", "processors/measuring", {**body, "window": plugins.TUMBLING, "emit": "final"})
     harness.wait_for(lambda: "millstream_plugin_count_total" in node.request("GET", "/metrics")[1], "plugin metrics")
     text = node.request("GET", "/metrics")[1]
     found = set(re.findall(r"^# (TYPE .*)", text, re.MULTILINE))

@@ -11,14 +11,14 @@ import itertools
 import json
 import time
 
-import models
-import server as harness
-import stored
-from cluster import until, until_equal
-from comparison import differences
 from confluent_kafka import KafkaError, Producer
-from models import Row
-from node import TIMEOUT_SECONDS
+
+from tests.harness import server as harness
+from tests.harness.cluster import until, until_equal
+from tests.released import models, stored
+from tests.released.comparison import differences
+from tests.released.models import Row
+from tests.released.node import TIMEOUT_SECONDS
 
 MODULES = (
     "deduplicate", "json-binary-serde", "json-pairs", "required-fields", "route-by-text", "sdk-tour",
@@ -201,19 +201,19 @@ def deploy(node, modules):
     _write_rounds(node, BEFORE)
     _begin_reprocessing(node, digests)
 
-    node.call("PUT", "topics/validated/plugins", {"validator": digests["required-fields"], "config": {"fields": "id"}})
-    node.call("PUT", "topics/encoded-keys/plugins", {"key_serde": digests["json-binary-serde"]})
+    node.api("PUT", "topics/validated/plugins", {"validator": digests["required-fields"], "config": {"fields": "id"}})
+    node.api("PUT", "topics/encoded-keys/plugins", {"key_serde": digests["json-binary-serde"]})
     records = {"records": [{"key": {"n": 7}, "value": 1, "timestamp": START_MS}]}
-    node.call("POST", "topics/encoded-keys/records?key_format=json", records, {"idempotency-key": "recorded"})
+    node.api("POST", "topics/encoded-keys/records?key_format=json", records, {"idempotency-key": "recorded"})
     # The consumer stays in its group, so the offsets topic also holds a member.
     harness.wait_for(lambda: _poll(node), "the HTTP consumer gets a record")
-    node.call("POST", f"{HTTP_CONSUMER}/commit", {})
+    node.api("POST", f"{HTTP_CONSUMER}/commit", {})
 
 
 def _put(node, digests, name, topic, fields):
     module = {"module": digests[fields["module"]]} if "module" in fields else {}
     body = {"input": topic, "from": "earliest", "output": name, "commit_interval_ms": 20, **fields, **module}
-    node.call("PUT", f"processors/{name}", body)
+    node.api("PUT", f"processors/{name}", body)
 
 
 def _begin_reprocessing(node, digests):
@@ -221,7 +221,7 @@ def _begin_reprocessing(node, digests):
         node.create_topic(f"{name}-input", 1, KEEP)
         _put(node, digests, name, f"{name}-input", {"module": "sdk-tour"} if name == ALARMS else TOTAL)
 
-    node.call("PUT", f"processors/{SHADOWED}/shadow", {"config": {**SUM, "aggregate": "max"}})
+    node.api("PUT", f"processors/{SHADOWED}/shadow", {"config": {**SUM, "aggregate": "max"}})
     _feed(node, SHADOWED, {"amount": 1}, {"amount": 2})
     _wait_until_read(node, SHADOW)
 
@@ -229,11 +229,11 @@ def _begin_reprocessing(node, digests):
     _feed(node, CORRECTED, {"amount": 1}, {"total": 2}, {"total": 4})
     _put(node, digests, CORRECTED, f"{CORRECTED}-input", {**TOTAL, "config": {**SUM, "value_field": "total"}})
     _wait_for_version(node, CORRECTED)
-    node.call("POST", f"processors/{CORRECTED}/redrive", {"limit": 1})
+    node.api("POST", f"processors/{CORRECTED}/redrive", {"limit": 1})
     _wait_until_read(node, CORRECTED)
 
     _feed(node, RETIRED, {"amount": 1})
-    node.call("DELETE", f"processors/{RETIRED}?keep_state=true")
+    node.api("DELETE", f"processors/{RETIRED}?keep_state=true")
 
     _feed(node, ALARMS, "put-for-a-minute soon-gone", f"alarm {ALARM_MS}")
     _pause(node, [ALARMS])
@@ -284,19 +284,19 @@ def _wait_for_tasks(node, name, **expected):
 def _wait_for_version(node, name):
     """The status does not tell which version a task runs. A task that was paused starts with the latest."""
     _pause(node, [name])
-    node.call("POST", f"processors/{name}/resume", {})
+    node.api("POST", f"processors/{name}/resume", {})
     _wait_until_read(node, name)
 
 
 def _pause(node, names):
     for name in names:
-        node.call("POST", f"processors/{name}/pause", {})
+        node.api("POST", f"processors/{name}/pause", {})
     for name in names:
         _wait_for_tasks(node, name, state=["paused"])
 
 
 def _poll(node):
-    return node.call("POST", f"{HTTP_CONSUMER}/poll", {"topics": ["events"], "limit": 1})["records"]
+    return node.api("POST", f"{HTTP_CONSUMER}/poll", {"topics": ["events"], "limit": 1})["records"]
 
 
 def snapshot(node):
@@ -388,14 +388,14 @@ def _shadow(node):
     yield from differences([1, 2, 4], _values(node, f"{SHADOW}-output"), "maxima")
     comparison = node.get(f"processors/{SHADOWED}/shadow/comparison")
     yield from differences({"same": 1, "changed": 2, "missing": 0, "extra": 0}, comparison, "comparison")
-    node.call("POST", f"processors/{SHADOWED}/shadow/promote", {})
+    node.api("POST", f"processors/{SHADOWED}/shadow/promote", {})
     yield from differences("max", node.get(f"processors/{SHADOWED}")["config"]["aggregate"], "promoted")
 
 
 def _redrive_and_rollback(node):
-    yield from differences({"sent": 1, "remaining": 0}, node.call("POST", f"processors/{CORRECTED}/redrive", {}))
+    yield from differences({"sent": 1, "remaining": 0}, node.api("POST", f"processors/{CORRECTED}/redrive", {}))
     _wait_until_read(node, CORRECTED)
-    node.call("POST", f"processors/{CORRECTED}/rollback", {})
+    node.api("POST", f"processors/{CORRECTED}/rollback", {})
     _wait_for_version(node, CORRECTED)
     _feed(node, CORRECTED, {"amount": 8})
     yield from differences([1, 3, 7, 15], _values(node, CORRECTED), "sums")
@@ -412,7 +412,7 @@ def _clock(node):
     """The timer and the time to live run out while the recording rests. A new recording is too young for that."""
     recorded_at = node.read(f"{ALARMS}-input", "auto")[0]["timestamp"]
     if time.time() * 1000 > recorded_at + ALARM_MS + TIME_TO_LIVE_MS:
-        node.call("POST", f"processors/{ALARMS}/resume", {})
+        node.api("POST", f"processors/{ALARMS}/resume", {})
         harness.wait_for(lambda: _values(node, ALARMS), "the alarm fires")
         _feed(node, ALARMS, "get")
         yield from differences(["wall-clock", None], _values(node, ALARMS), "results")
@@ -428,7 +428,7 @@ def _validator(node):
 
 
 def _key_serde(node):
-    node.call("POST", "topics/encoded-keys/records?key_format=json", {"records": [{"key": {"n": 7}, "value": 2}]})
+    node.api("POST", "topics/encoded-keys/records?key_format=json", {"records": [{"key": {"n": 7}, "value": 2}]})
     # The second is {"n": 7} in MessagePack.
     for key_format, key in (("json", {"n": 7}), ("base64", "gaFuBw==")):
         records = node.get(f"topics/encoded-keys/records?key_format={key_format}")["records"]

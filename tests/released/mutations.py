@@ -3,7 +3,7 @@
 import copy
 import functools
 
-from comparison import normalized, openapi_differences
+from tests.released.comparison import normalized, openapi_differences
 
 TOPICS = "paths /api/v1/topics"
 READ = "paths /api/v1/topics/{topic}/records get"

@@ -1,7 +1,6 @@
 """A node with the HTTP and Kafka clients that recording and checking share."""
 
 import contextlib
-import http.client
 import json
 import os
 import tarfile
@@ -9,8 +8,9 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from unittest import mock
 
-import server as harness
 from confluent_kafka.admin import AdminClient, ConfigResource
+
+from tests.harness import server as harness
 
 # A check yields a line for each incompatibility. A part yields the name and the findings of each of its checks.
 Findings = Iterator[str]
@@ -45,32 +45,11 @@ class Node(harness.Millstream):
             self.wait_for_leaders(topic)
         return self
 
-    def request(self, method, path, body=None, headers=None):
-        """Returns the status and the body. A relative path is below /api/v1."""
-        if isinstance(body, dict):
-            body = json.dumps(body)
-        content_type = "application/wasm" if isinstance(body, bytes) else "application/json"
-        connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=harness.READY_SECONDS_MAX)
-        with contextlib.closing(connection):
-            path = path if path.startswith("/") else f"/api/v1/{path}"
-            connection.request(method, path, body, {"content-type": content_type, **(headers or {})})
-            response = connection.getresponse()
-            return response.status, response.read().decode()
-
-    def call(self, method, path, body=None, headers=None):
-        status, text = self.request(method, path, body, headers)
-        if status >= 300 or status == http.HTTPStatus.MULTI_STATUS:
-            raise harness.ServerError(f"{method} {path} returned {status}: {text}")
-        return json.loads(text) if text else None
-
-    def get(self, path):
-        return self.call("GET", path)
-
     def topics(self):
         return sorted(self.admin.list_topics(timeout=TIMEOUT_SECONDS).topics)
 
     def create_topic(self, name, partitions=1, configs=None):
-        self.call("POST", "topics", {"name": name, "partitions": partitions, "configs": configs or {}})
+        self.api("POST", "topics", {"name": name, "partitions": partitions, "configs": configs or {}})
         self.wait_for_leaders(name)
 
     def wait_for_leaders(self, topic):
@@ -92,7 +71,7 @@ class Node(harness.Millstream):
         return metadata.brokers[self.partitions(topic)[0]["leader"]].port
 
     def write(self, topic, records, value_format="json"):
-        return self.call("POST", f"topics/{topic}/records?value_format={value_format}", {"records": records})["offsets"]
+        return self.api("POST", f"topics/{topic}/records?value_format={value_format}", {"records": records})["offsets"]
 
     def read(self, topic, value_format="json"):
         """Reads a topic over HTTP."""

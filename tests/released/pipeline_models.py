@@ -13,9 +13,9 @@ import math
 import typing
 from collections.abc import Iterable, Iterator
 
-import models
-from kinds import CALENDAR, CLOSING, DUE_MINUTES, MINUTE_MS, START, START_MS
-from models import Row
+from tests.released import models
+from tests.released.kinds import CALENDAR, CLOSING, DUE_MINUTES, MINUTE_MS, START, START_MS
+from tests.released.models import Row
 
 Minute = int | float | fractions.Fraction
 Window = tuple[Minute | None, Minute | None]

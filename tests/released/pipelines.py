@@ -9,15 +9,15 @@ import uuid
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-import command_line
-import server as harness
-from cluster import until
-from comparison import differences
-from kinds import MINUTE_MS, START_MS
-from models import Row
-from node import Cases, Node, unpack
-from pipeline_models import AFTER, BEFORE, CLOSING_ROUND, PRODUCTS, RESULTS, Result
-from routing import open_transaction
+from tests.harness import server as harness
+from tests.harness.cluster import until
+from tests.released import command_line
+from tests.released.comparison import differences
+from tests.released.kinds import MINUTE_MS, START_MS
+from tests.released.models import Row
+from tests.released.node import Cases, Node, unpack
+from tests.released.pipeline_models import AFTER, BEFORE, CLOSING_ROUND, PRODUCTS, RESULTS, Result
+from tests.released.routing import open_transaction
 
 SOURCES = pathlib.Path(__file__).parent / "pipeline-files"
 ARCHIVE = "pipelines.tar.xz"
@@ -61,7 +61,7 @@ def fill(node: Node, release: pathlib.Path, files: Sequence[str] = ALL_FILES) ->
     _apply(node, release, ["topics.yaml"])
     _write(node, PRODUCTS)
     _apply(node, release, files)
-    node.call("POST", f"pipelines/{REPLAYED}/replay", {})
+    node.api("POST", f"pipelines/{REPLAYED}/replay", {})
     if "held.yaml" in files:
         open_transaction(node, HOLDER).write("held-sales", timestamp=START_MS)
 
@@ -71,7 +71,7 @@ def fill(node: Node, release: pathlib.Path, files: Sequence[str] = ALL_FILES) ->
     if "held.yaml" in files:
         _wait_until_held(node)
 
-    node.call("POST", f"pipelines/{PAUSED}/pause", {})
+    node.api("POST", f"pipelines/{PAUSED}/pause", {})
     until(lambda: _status(node, PAUSED)["state"], f"{PAUSED} is paused", lambda state: state == "paused")
     return {"files": list(files), "pipelines": _snapshot(node, files)}
 
@@ -151,7 +151,7 @@ def cases(node: Node, release: pathlib.Path, recorded: dict[str, Any]) -> Cases:
     # A step's counts are missing until its task has restored its state.
     yield "pipelines", _lasting(lambda: list(differences(recorded["pipelines"], _snapshot(node, files))))
 
-    node.call("POST", f"pipelines/{PAUSED}/resume", {})
+    node.api("POST", f"pipelines/{PAUSED}/resume", {})
     if "held.yaml" in files:
         until(lambda: node.request("POST", f"transactions/{HOLDER}/abort", {})[0] == 200, f"{HOLDER} is aborted")
     for rows in AFTER:

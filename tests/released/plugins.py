@@ -9,10 +9,10 @@ import collections
 import json
 import tarfile
 
-import server as harness
-from comparison import differences
-from murmur2 import murmur2
-from stored import CENTURY_MS, HOUR_MS, START_MS
+from tests.harness import server as harness
+from tests.harness.murmur2 import murmur2
+from tests.released.comparison import differences
+from tests.released.stored import CENTURY_MS, HOUR_MS, START_MS
 
 MINUTE_MS = 60_000
 PARTITIONS = 5
@@ -43,7 +43,7 @@ def upload(node, archive, names=None):
     """Uploads the named modules, or all, and returns their descriptions by name."""
     with tarfile.open(archive) as files:
         members = [member for member in files if names is None or member.name.removesuffix(".wasm") in names]
-        modules = [node.call("POST", "modules", files.extractfile(member).read()) for member in members]
+        modules = [node.api("POST", "modules", files.extractfile(member).read()) for member in members]
     return {module["name"]: module for module in modules}
 
 
@@ -51,20 +51,20 @@ def deploy(node, modules):
     digests = {name: module["sha256"] for name, module in modules.items()}
     keep = {"retention.ms": -1}
     node.create_topic("encoded", 1, keep)
-    node.call("PUT", "topics/encoded/plugins", {"value_serde": digests["json-binary-serde"]})
+    node.api("PUT", "topics/encoded/plugins", {"value_serde": digests["json-binary-serde"]})
     node.write("encoded", [{"key": "a", "value": {"id": 2**63, "tags": ["é", None, 1.5]}, "timestamp": START_MS}])
     node.create_topic("partitioned", PARTITIONS, keep)
     binding = {"partitioner": digests["key-partitioner"], "config": {"separator": ":"}}
-    node.call("PUT", "topics/partitioned/plugins", binding)
+    node.api("PUT", "topics/partitioned/plugins", binding)
     node.create_topic("flights", 1, keep)
     # Every processor rejects this row and writes a dead letter.
     node.write("flights", [{"key": "text", "value": "reject", "timestamp": START_MS}], "text")
     node.write("flights", [_record(*row) for row in FIRST_ROWS])
     for name, (module, window, emit, config, _) in PROCESSORS.items():
         body = {"module": digests[module], "input": "flights", "from": "earliest", "output": f"{name}-results"}
-        node.call("PUT", f"processors/{name}", {**body, "window": window, "emit": emit, "config": config})
+        node.api("PUT", f"processors/{name}", {**body, "window": window, "emit": emit, "config": config})
     wait_until_processed(node)
-    node.call("POST", f"processors/{PAUSED}/pause", {})
+    node.api("POST", f"processors/{PAUSED}/pause", {})
 
 
 def _record(key, minute, delay):
@@ -90,7 +90,7 @@ def check_windows(node, is_unbounded):
     closing = _record("closing", 1000, 0)
     if is_unbounded:
         closing["value"]["time"] += CENTURY_MS
-    node.call("POST", f"processors/{PAUSED}/resume", {})
+    node.api("POST", f"processors/{PAUSED}/resume", {})
     harness.wait_for(lambda: node.get(f"processors/{PAUSED}/status")["state"] != "paused", "the processor resumes")
     node.write("flights", [*(_record(*row) for row in SECOND_ROWS), closing])
     wait_until_processed(node)

@@ -4,15 +4,15 @@ import contextlib
 import pathlib
 from typing import Any
 
-import wire
-from batches import batch
-from broker import Error
-from cluster import until, until_equal
-from comparison import differences
-from node import Cases, Findings, Node
-from routing import Router, open_transaction
-from stored import START_MS
-from transactions import ABORT, COMMIT, V1, V2, Producer
+from tests.clients.protocol.batches import batch
+from tests.clients.protocol.broker import Error
+from tests.clients.protocol.transactions import ABORT, COMMIT, V1, V2, Producer
+from tests.harness import wire
+from tests.harness.cluster import until, until_equal
+from tests.released.comparison import differences
+from tests.released.node import Cases, Findings, Node
+from tests.released.routing import Router, open_transaction
+from tests.released.stored import START_MS
 
 TOPIC, IDEMPOTENT_TOPIC = "ledger", "meter"
 GROUP = "ledger-readers"

@@ -5,12 +5,12 @@ import pathlib
 from collections.abc import Iterable
 from typing import Any
 
-from cluster import until, until_equal
-from comparison import differences
-from members import ShareMember
-from node import Cases, Node
-from routing import Router
-from stored import START_MS
+from tests.clients.protocol.members import ShareMember
+from tests.harness.cluster import until, until_equal
+from tests.released.comparison import differences
+from tests.released.node import Cases, Node
+from tests.released.routing import Router
+from tests.released.stored import START_MS
 
 GROUP, TOPIC, DEAD_LETTERS = "mailers", "jobs", "dlq.jobs"
 QUEUE = f"queues/{GROUP}"
@@ -20,7 +20,7 @@ ACCEPTED, FAILING, ALSO_ACCEPTED, REJECTED, RELEASED, LOCKED, NEW = range(7)
 
 def fill(node: Node, _release: pathlib.Path) -> dict[str, Any]:
     node.create_topic(TOPIC)
-    node.call("PATCH", f"{QUEUE}/settings", SETTINGS)
+    node.api("PATCH", f"{QUEUE}/settings", SETTINGS)
     _write(node, range(NEW))
 
     jobs = _receive(node, NEW)
@@ -56,7 +56,7 @@ def _receive(node: Node, count: int) -> dict[int, dict[str, Any]]:
 
 def _acknowledge(node: Node, jobs: dict[int, dict[str, Any]], **outcomes: list[int]) -> None:
     body = {outcome: [jobs[number]["receipt"] for number in numbers] for outcome, numbers in outcomes.items()}
-    failed = node.call("POST", f"{QUEUE}/acknowledge", body)["failed"]
+    failed = node.api("POST", f"{QUEUE}/acknowledge", body)["failed"]
     assert not failed, failed
 
 

@@ -5,11 +5,11 @@ Real clients cannot continue as a producer or a member from before a restart, be
 
 from typing import Any
 
-from broker import TIMEOUT_MS, Error
-from cluster import until
-from messages import Request
-from node import Node
-from transactions import TRANSACTION_KEY, V2, Producer, Protocol
+from tests.clients.protocol.broker import TIMEOUT_MS, Error
+from tests.clients.protocol.transactions import TRANSACTION_KEY, V2, Producer, Protocol
+from tests.harness.cluster import until
+from tests.harness.messages import Request
+from tests.released.node import Node
 
 GROUP_KEY = 0
 NOT_LEADER_OR_FOLLOWER = 6

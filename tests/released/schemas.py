@@ -5,10 +5,10 @@ import json
 import pathlib
 from typing import Any, NamedTuple
 
-from cluster import until
-from comparison import differences
-from node import Cases, Findings, Node
-from stored import START_MS
+from tests.harness.cluster import until
+from tests.released.comparison import differences
+from tests.released.node import Cases, Findings, Node
+from tests.released.stored import START_MS
 
 
 class Format(NamedTuple):
@@ -51,7 +51,7 @@ LEVELS = {"/config": "FULL", f"/config/{CHANGED}-value": "NONE", "/config/avro-v
 
 
 def _register(node: Node, subject: str, schema: str, **fields: Any) -> int:
-    return node.call("POST", f"/subjects/{subject}/versions", {"schema": schema, **fields})["id"]
+    return node.api("POST", f"/subjects/{subject}/versions", {"schema": schema, **fields})["id"]
 
 
 def _register_whole(node: Node, name: str) -> int:
@@ -63,7 +63,7 @@ def _register_whole(node: Node, name: str) -> int:
 def _write(node: Node, topic: str, value: Any) -> None:
     # A node stores a JSON Schema value as it was sent.
     body = json.dumps({"records": [{"value": value, "timestamp": START_MS}]}, separators=(",", ":"))
-    node.call("POST", f"topics/{topic}/records?value_format=schema", body)
+    node.api("POST", f"topics/{topic}/records?value_format=schema", body)
 
 
 def fill(node: Node, _release: pathlib.Path) -> dict[str, Any]:
@@ -75,20 +75,20 @@ def fill(node: Node, _release: pathlib.Path) -> dict[str, Any]:
         _write(node, name, VALUE)
 
     for path, level in LEVELS.items():
-        node.call("PUT", path, {"compatibility": level})
+        node.api("PUT", path, {"compatibility": level})
     node.create_topic(CHANGED)
     for schema, value in (('"string"', "old"), ('"long"', 2)):
         _register(node, f"{CHANGED}-value", schema)
         _write(node, CHANGED, value)
-    node.call("DELETE", f"/subjects/{CHANGED}-value/versions/1")
+    node.api("DELETE", f"/subjects/{CHANGED}-value/versions/1")
 
     _register(node, READ_ONLY, '"boolean"')
-    node.call("PUT", f"/mode/{READ_ONLY}", {"mode": "READONLY"})
+    node.api("PUT", f"/mode/{READ_ONLY}", {"mode": "READONLY"})
 
     # No schema that is left has the highest ID.
     highest_id = _register(node, "erased", '"double"')
-    node.call("DELETE", "/subjects/erased")
-    node.call("DELETE", "/subjects/erased?permanent=true")
+    node.api("DELETE", "/subjects/erased")
+    node.api("DELETE", "/subjects/erased?permanent=true")
     return {"ids": ids, "highest_id": highest_id, "found": _snapshot(node)}
 
 

@@ -9,11 +9,11 @@ import shutil
 import tarfile
 import tempfile
 
-import plugin_projects
-from cluster import until
-from comparison import differences
-from node import Cases, Findings, Node, running
-from stored import START_MS
+from tests.harness import plugin_projects
+from tests.harness.cluster import until
+from tests.released.comparison import differences
+from tests.released.node import Cases, Findings, Node, running
+from tests.released.stored import START_MS
 
 EXAMPLE = "sdk-tour"
 # The Rust module is among the release's plugins.
@@ -67,10 +67,10 @@ def cases(release: pathlib.Path, *languages: str) -> Cases:
 
 
 def _check(node: Node, name: str, module: bytes) -> Findings:
-    digest = node.call("POST", "modules", module)["sha256"]
+    digest = node.api("POST", "modules", module)["sha256"]
     node.create_topic(name)
     body = {"module": digest, "input": name, "from": "earliest", "output": f"{name}-first", "extra_outputs": [f"{name}-second"]}
-    node.call("PUT", f"processors/{name}", {**body, "guarantee": "exactly_once"})
+    node.api("PUT", f"processors/{name}", {**body, "guarantee": "exactly_once"})
 
     def send(key: str, command: str, timestamp: int = START_MS) -> dict:
         return {"key": key, "value": command, "timestamp": timestamp, "headers": [{"name": "trace", "value": "t1"}]}

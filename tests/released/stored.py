@@ -3,12 +3,13 @@
 import contextlib
 import time
 
-import command_line
-import server as harness
-import wire
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource
-from node import TIMEOUT_SECONDS
+
+from tests.harness import server as harness
+from tests.harness import wire
+from tests.released import command_line
+from tests.released.node import TIMEOUT_SECONDS
 
 # In the order of their numbers in a batch's attributes.
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
@@ -28,10 +29,10 @@ def create_offsets_topic_by_metadata(node):
 def fill(node):
     for codec in CODECS:
         _fill_with_codec(node, codec)
-    node.call("DELETE", "topics/codec-none/records", {"partitions": [{"partition": 1, "before": 2}]})
+    node.api("DELETE", "topics/codec-none/records", {"partitions": [{"partition": 1, "before": 2}]})
     _fill_compacted(node)
     node.create_topic("deleted")
-    node.call("DELETE", "topics/deleted")
+    node.api("DELETE", "topics/deleted")
     entry = ConfigEntry("message.max.bytes", "3000000", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource("broker", node.broker_id(), incremental_configs=[entry])
     node.admin.incremental_alter_configs([resource])[resource].result(TIMEOUT_SECONDS)

@@ -3,10 +3,10 @@
 import contextlib
 import signal
 
-import server as harness
-import wire
-from cluster import Cluster, until, until_equal
-from node import SETTINGS, Node, unpack
+from tests.harness import server as harness
+from tests.harness import wire
+from tests.harness.cluster import Cluster, until, until_equal
+from tests.released.node import SETTINGS, Node, unpack
 
 REPLICAS = 3
 CLUSTER_SETTINGS = {

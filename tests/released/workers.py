@@ -11,12 +11,11 @@ from collections.abc import Iterator
 from typing import Any
 from unittest import mock
 
-import pipelines
-import server as harness
-import three_nodes
-from cluster import Cluster, until_equal
-from comparison import differences
-from node import Cases, Node, unpack
+from tests.harness import server as harness
+from tests.harness.cluster import Cluster, until_equal
+from tests.released import pipelines, three_nodes
+from tests.released.comparison import differences
+from tests.released.node import Cases, Node, unpack
 
 FILES = ("windows.yaml", "joins.yaml")
 WORKERS = 2

@@ -13,10 +13,10 @@ import socket
 import subprocess
 import sys
 
-from beside_kafka import KafkaNode
-from cluster import COMBINED, Cluster, Node, until
-from server import TESTS, ServerError
-from steps import kafka_tools
+from tests.cluster.beside_kafka import KafkaNode
+from tests.cluster.steps import kafka_tools
+from tests.harness.cluster import COMBINED, Cluster, Node, until
+from tests.harness.server import TESTS, ServerError
 
 CACHE = TESTS / ".cache" / "upstream"
 POLL_SECONDS = 0.1

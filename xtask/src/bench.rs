@@ -18,7 +18,7 @@ mod tests {
     #[test]
     #[ignore = "needs Python; `make test-all` runs it"]
     fn the_checks_of_the_report_hold() {
-        let output = Command::new("python3")
+        let output = Command::new(root::path().unwrap().join("tests/python"))
             .arg("tests/bench/checks.py")
             .current_dir(root::path().unwrap())
             .output()

@@ -19,7 +19,7 @@ export function withSecuredNode(body) {
 }
 
 async function withNodes(kind, body) {
-  const child = spawn("python3", [join(import.meta.dirname, "nodes.py"), kind], { stdio: ["pipe", "pipe", "inherit"] });
+  const child = spawn(join(import.meta.dirname, "../../python"), [join(import.meta.dirname, "nodes.py"), kind], { stdio: ["pipe", "pipe", "inherit"] });
   const exited = once(child, "exit");
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const reply = async () => (await lines.next()).value ?? assert.fail("nodes.py ended early");

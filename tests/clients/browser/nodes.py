@@ -3,12 +3,10 @@
 Prints the HTTP address of node 1. Then reads lines such as `kill 3` and `start 3`, and prints `done` after each.
 """
 
-import pathlib
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "harness"))
-from cluster import COMBINED, Cluster, Node
-from identity_provider import Provider
+from tests.harness.cluster import COMBINED, Cluster, Node
+from tests.harness.identity_provider import Provider
 
 # The node reaches itself as ANONYMOUS, and HTTP admits nobody under that name.
 SECURED = {

@@ -1,7 +1,7 @@
 """CORS and the access log."""
 
-from api import Events, call, case, own_node, read, records, topic, values
-from server import wait_for
+from tests.clients.http.api import Events, call, case, own_node, read, records, topic, values
+from tests.harness.server import wait_for
 
 ALLOWED = "https://app.example"
 ALLOW_ORIGIN = "access-control-allow-origin"

@@ -1,6 +1,6 @@
 """The routes for users, quotas, logins and ACLs, on a node without security."""
 
-from api import call, case, own_node
+from tests.clients.http.api import call, case, own_node
 
 ACLS = {"acls": [{"principal": "User:ada", "operation": "Read", "resource_type": "topic", "name": "orders"}]}
 

@@ -3,10 +3,10 @@
 import time
 import zlib
 
-import server
-from api import call, case, own_node, records, topic, wait_ready, write
-from plugin_files import upload, upload_example
-from processors import Processor, counting, everything, headers, send, source, specification
+from tests.clients.http.api import call, case, own_node, records, topic, wait_ready, write
+from tests.clients.http.plugin_files import upload, upload_example
+from tests.clients.http.processors import Processor, counting, everything, headers, send, source, specification
+from tests.harness import server
 
 MINUTES = {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}
 TOTAL = {"type": "global"}

@@ -1,8 +1,8 @@
 """The routes that manage nodes, modules and processors. tests/cluster and tests/acceptance test these features in depth."""
 
-from api import TOPICS, call, case, own_node, read, topic, using, values, write
-from cluster import COMBINED, Cluster, until, until_equal
-from plugin_files import upload
+from tests.clients.http.api import TOPICS, call, case, own_node, read, topic, using, values, write
+from tests.clients.http.plugin_files import upload
+from tests.harness.cluster import COMBINED, Cluster, until, until_equal
 
 CLUSTER = "/api/v1/cluster"
 

@@ -8,7 +8,7 @@ import socket
 import tempfile
 from urllib.parse import urlsplit
 
-import server
+from tests.harness import server
 
 JSON = {"content-type": "application/json"}
 TIMEOUT = 40

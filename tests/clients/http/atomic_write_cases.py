@@ -5,12 +5,25 @@ import contextlib
 import json
 
 import confluent_kafka
-from api import JSON, TIMEOUT, call, case, connection, own_node, read, topic, values, wait_ready, write
-from cluster import until, until_equal
-from consumer_cases import Consumer
-from plugin_files import upload
-from raw_transactions import raw_producer
-from rest_proxy import unique
+
+from tests.clients.http.api import (
+    JSON,
+    TIMEOUT,
+    call,
+    case,
+    connection,
+    own_node,
+    read,
+    topic,
+    values,
+    wait_ready,
+    write,
+)
+from tests.clients.http.consumer_cases import Consumer
+from tests.clients.http.plugin_files import upload
+from tests.clients.http.raw_transactions import raw_producer
+from tests.clients.http.rest_proxy import unique
+from tests.harness.cluster import until, until_equal
 
 PATH = "/api/v1/transactions"
 KEYS_TOPIC = "__millstream_requests"

@@ -4,14 +4,12 @@ import contextlib
 import http.client
 import json
 
-import corpus
-import routes
-import samples
-from api import call, case, own_node, write
-from cluster import PANIC
-from plugin_files import upload
-from registry import ask, register
-from samples import ACTIVE_GROUP, GROUP, PROCESSOR, SUBJECT, TOPIC
+from tests.clients.http import corpus, routes, samples
+from tests.clients.http.api import call, case, own_node, write
+from tests.clients.http.plugin_files import upload
+from tests.clients.http.registry import ask, register
+from tests.clients.http.samples import ACTIVE_GROUP, GROUP, PROCESSOR, SUBJECT, TOPIC
+from tests.harness.cluster import PANIC
 
 FINDINGS_PER_ROUTE_MAX = 4
 CONSUMER, PIPELINE, QUEUE = "sample-consumer", "sample-pipeline", "sample-queue"

@@ -4,10 +4,10 @@ import concurrent.futures
 import contextlib
 import time
 
-from api import KEEPS, TOPICS, call, case, read, topic, write
-from cluster import until
-from pipeline_api_cases import configs_of, millstream, new_name, settled
-from raw_transactions import raw_producer
+from tests.clients.http.api import KEEPS, TOPICS, call, case, read, topic, write
+from tests.clients.http.pipeline_api_cases import configs_of, millstream, new_name, settled
+from tests.clients.http.raw_transactions import raw_producer
+from tests.harness.cluster import until
 
 HOUR_MS = 3_600_000
 DAY_MS = 24 * HOUR_MS

@@ -5,8 +5,8 @@ import gzip
 import http.client
 import zlib
 
-from api import call, case, connection, read, records, topic, values, write
-from produce_cases import NDJSON, ndjson, upload
+from tests.clients.http.api import call, case, connection, read, records, topic, values, write
+from tests.clients.http.produce_cases import NDJSON, ndjson, upload
 
 GZIP = {"content-encoding": "gzip"}
 ACCEPTS_GZIP = {"accept-encoding": "br, gzip"}

@@ -4,9 +4,10 @@ import contextlib
 import json
 
 import confluent_kafka
-import server
-from api import JSON, call, case, connection, own_node, records, topic, values, wait_ready
-from rest_proxy import Instance, members, produce, unique
+
+from tests.clients.http.api import JSON, call, case, connection, own_node, records, topic, values, wait_ready
+from tests.clients.http.rest_proxy import Instance, members, produce, unique
+from tests.harness import server
 
 
 class Consumer:

@@ -3,8 +3,7 @@
 import gzip
 import json
 
-import routes
-import samples
+from tests.clients.http import routes, samples
 
 MALFORMED_BODIES = [
     b"{", b'{"a":}', b'{"a":1,}', b"{'a':1}", b'{"a":NaN}', b"\0", b"\xff\xfe{\0}\0", b'{"\xff":1}', b"<a/>", b"a=1",

@@ -3,7 +3,7 @@
 import itertools
 import json
 
-from api import Events, call, case, raw, read, records, topic, values, write
+from tests.clients.http.api import Events, call, case, raw, read, records, topic, values, write
 
 
 @case

@@ -3,10 +3,10 @@
 import contextlib
 import json
 
-import server
-from api import call, case, own_node, read, wait_ready
-from plugin_files import upload, upload_example
-from processors import Processor, counting, send, source, window
+from tests.clients.http.api import call, case, own_node, read, wait_ready
+from tests.clients.http.plugin_files import upload, upload_example
+from tests.clients.http.processors import Processor, counting, send, source, window
+from tests.harness import server
 
 EXACT = {"guarantee": "exactly_once"}
 TOTAL = {"type": "global"}

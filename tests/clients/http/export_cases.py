@@ -5,8 +5,8 @@ import csv
 import io
 import json
 
-from api import KEEPS, Events, call, case, read, records, topic, write
-from pipeline_api_cases import millstream
+from tests.clients.http.api import KEEPS, Events, call, case, read, records, topic, write
+from tests.clients.http.pipeline_api_cases import millstream
 
 NDJSON = "application/x-ndjson"
 AS_BYTES = "?key_format=base64&value_format=base64"

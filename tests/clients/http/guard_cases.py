@@ -5,7 +5,7 @@ import socket
 import time
 from urllib.parse import urlsplit
 
-from api import JSON, Answer, base, call, case, connection, exchange, read, records, topic
+from tests.clients.http.api import JSON, Answer, base, call, case, connection, exchange, read, records, topic
 
 
 @case

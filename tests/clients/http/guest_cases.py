@@ -2,10 +2,10 @@
 
 import json
 
-from api import call, case, read, topic, values, write
-from pipeline_api_cases import millstream, settled
-from processors import Processor, everything, send, source
-from script_cases import pipeline_file, upload
+from tests.clients.http.api import call, case, read, topic, values, write
+from tests.clients.http.pipeline_api_cases import millstream, settled
+from tests.clients.http.processors import Processor, everything, send, source
+from tests.clients.http.script_cases import pipeline_file, upload
 
 FORWARDING = """
 import { transform } from "millstream";

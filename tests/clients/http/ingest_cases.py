@@ -6,10 +6,10 @@ import json
 import resource
 import struct
 
-from api import KEEPS, call, case, own_node, read, records, topic, values
-from plugin_files import upload
-from registry import register
-from validator_cases import MISSING, bind
+from tests.clients.http.api import KEEPS, call, case, own_node, read, records, topic, values
+from tests.clients.http.plugin_files import upload
+from tests.clients.http.registry import register
+from tests.clients.http.validator_cases import MISSING, bind
 
 CSV = "text/csv"
 TABLE = "shop,day,total\nRome,2024-03-02,19.90\nOslo,2024-03-01,5\n"

@@ -4,11 +4,11 @@ import base64
 import json
 import urllib.parse
 
-from api import KEEPS, call, case, own_node, read, records, topic, write
-from cluster import until
-from pipeline_api_cases import millstream
-from raw_transactions import raw_producer
-from registry import register
+from tests.clients.http.api import KEEPS, call, case, own_node, read, records, topic, write
+from tests.clients.http.pipeline_api_cases import millstream
+from tests.clients.http.raw_transactions import raw_producer
+from tests.clients.http.registry import register
+from tests.harness.cluster import until
 
 
 def lookup(name, key, **query):

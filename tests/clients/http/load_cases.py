@@ -15,12 +15,12 @@ import tempfile
 import threading
 from urllib.parse import urlsplit
 
-import server
-from api import KEEPS, TOPICS, base, call, case, own_node, read, topic, values, write
-from ingest_cases import MARCH_1, MARCH_2, ROWS, TABLE, ZIP_SCHEMA, ingest, stored
-from plugin_files import upload
-from registry import register
-from validator_cases import MISSING, bind
+from tests.clients.http.api import KEEPS, TOPICS, base, call, case, own_node, read, topic, values, write
+from tests.clients.http.ingest_cases import MARCH_1, MARCH_2, ROWS, TABLE, ZIP_SCHEMA, ingest, stored
+from tests.clients.http.plugin_files import upload
+from tests.clients.http.registry import register
+from tests.clients.http.validator_cases import MISSING, bind
+from tests.harness import server
 
 SECONDS_MAX = 180
 # More than one request holds.

@@ -14,11 +14,11 @@ import shutil
 import subprocess
 import tempfile
 
-import server
-from api import call, case, own_node, read, values, wait_ready, write
-from manual import Page, Shell, blocks, commands_in, read_line
-from plugin_files import upload
-from raw_transactions import raw_producer
+from tests.clients.http.api import call, case, own_node, read, values, wait_ready, write
+from tests.clients.http.plugin_files import upload
+from tests.clients.http.raw_transactions import raw_producer
+from tests.harness import server
+from tests.harness.manual import Page, Shell, blocks, commands_in, read_line
 
 
 @contextlib.contextmanager

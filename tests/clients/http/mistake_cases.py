@@ -4,8 +4,8 @@ import contextlib
 import http.client
 import json
 
-import server
-from api import Events, call, case, connection, read, records, topic, values, write
+from tests.clients.http.api import Events, call, case, connection, read, records, topic, values, write
+from tests.harness import server
 
 
 def recreate(name, count):

@@ -4,12 +4,12 @@ import contextlib
 import json
 import re
 
-from api import Events, call, case, own_node, read, records, topic, values, wait_ready, write
-from cluster import until, until_equal
-from consumer_cases import Consumer
-from processors import Processor
-from raw_transactions import raw_producer
-from rest_proxy import Instance, media, refused, unique, v2
+from tests.clients.http.api import Events, call, case, own_node, read, records, topic, values, wait_ready, write
+from tests.clients.http.consumer_cases import Consumer
+from tests.clients.http.processors import Processor
+from tests.clients.http.raw_transactions import raw_producer
+from tests.clients.http.rest_proxy import Instance, media, refused, unique, v2
+from tests.harness.cluster import until, until_equal
 
 UNCOMMITTED = "isolation_level=read_uncommitted"
 TRANSACTIONS = "/api/v1/transactions"

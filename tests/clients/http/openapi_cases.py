@@ -12,10 +12,10 @@ import subprocess
 import sys
 import tempfile
 
-import routes
-import server
-from api import base, call, case, slow_case
-from manual import Page
+from tests.clients.http import routes
+from tests.clients.http.api import base, call, case, slow_case
+from tests.harness import server
+from tests.harness.manual import Page
 
 TOOLS = pathlib.Path(__file__).resolve().parent / "openapi"
 TOOL_SECONDS_MAX = 300

@@ -2,7 +2,7 @@
 
 import secrets
 
-from api import call, case
+from tests.clients.http.api import call, case
 
 
 @case

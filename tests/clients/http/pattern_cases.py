@@ -3,10 +3,10 @@
 import collections
 import time
 
-import server
-from api import call, case, own_node, wait_ready, write
-from plugin_files import upload, upload_example
-from processors import Processor, counting, everything, headers, partitions, send, source, window
+from tests.clients.http.api import call, case, own_node, wait_ready, write
+from tests.clients.http.plugin_files import upload, upload_example
+from tests.clients.http.processors import Processor, counting, everything, headers, partitions, send, source, window
+from tests.harness import server
 
 HOUR = 3_600_000
 

@@ -10,12 +10,25 @@ import subprocess
 import tempfile
 import textwrap
 
-import server
-from api import JSON, TOPICS, base, call, case, connection, own_node, read, records, topic, wait_ready, write
-from cluster import until
-from plugin_files import send_module
-from processors import headers
-from raw_transactions import raw_producer
+from tests.clients.http.api import (
+    JSON,
+    TOPICS,
+    base,
+    call,
+    case,
+    connection,
+    own_node,
+    read,
+    records,
+    topic,
+    wait_ready,
+    write,
+)
+from tests.clients.http.plugin_files import send_module
+from tests.clients.http.processors import headers
+from tests.clients.http.raw_transactions import raw_producer
+from tests.harness import server
+from tests.harness.cluster import until
 
 YAML = {"content-type": "application/yaml"}
 COMMAND_SECONDS_MAX = 200

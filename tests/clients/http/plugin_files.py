@@ -3,8 +3,8 @@
 import subprocess
 import tarfile
 
-import server
-from api import call
+from tests.clients.http.api import call
+from tests.harness import server
 
 
 def upload(name):

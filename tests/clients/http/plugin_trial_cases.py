@@ -2,14 +2,14 @@
 
 import json
 
-import server
-from api import KEEPS, call, case, read, topic, write
-from plugin_files import send_module, upload
-from registry import AS_BYTES, equal
-from rest_proxy import encoded
-from script_cases import digests, example
-from script_cases import upload as upload_script
-from topic_plugin_cases import BROKEN
+from tests.clients.http.api import KEEPS, call, case, read, topic, write
+from tests.clients.http.plugin_files import send_module, upload
+from tests.clients.http.registry import AS_BYTES, equal
+from tests.clients.http.rest_proxy import encoded
+from tests.clients.http.script_cases import digests, example
+from tests.clients.http.script_cases import upload as upload_script
+from tests.clients.http.topic_plugin_cases import BROKEN
+from tests.harness import server
 
 JUDGE = """\
 import { validator } from "millstream";

@@ -1,9 +1,9 @@
 """Input as programs write it: nested fields, other time units, tombstones, and topics that change under a processor."""
 
-import server
-from api import call, case, records, topic, write
-from plugin_files import upload, upload_example
-from processors import Processor, counting, everything, headers, partitions, send, source
+from tests.clients.http.api import call, case, records, topic, write
+from tests.clients.http.plugin_files import upload, upload_example
+from tests.clients.http.processors import Processor, counting, everything, headers, partitions, send, source
+from tests.harness import server
 
 MINUTES = {"type": "tumbling", "size_ms": 60_000, "grace_ms": 0}
 #: A whole minute, in seconds.

@@ -1,9 +1,9 @@
 """Reading the state of a processor, testing one before it is deployed, and specifications that cannot run."""
 
-import server
-from api import call, case, write
-from plugin_files import upload, upload_example
-from processors import Processor, counting, everything, headers, send, source, specification
+from tests.clients.http.api import call, case, write
+from tests.clients.http.plugin_files import upload, upload_example
+from tests.clients.http.processors import Processor, counting, everything, headers, send, source, specification
+from tests.harness import server
 
 TUMBLING = {"type": "tumbling", "size_ms": 10, "grace_ms": 100}
 

@@ -2,8 +2,8 @@
 
 import secrets
 
-import server
-from api import TOPICS, call, read, topic, write
+from tests.clients.http.api import TOPICS, call, read, topic, write
+from tests.harness import server
 
 KEEP = {"retention.ms": "-1"}
 

@@ -7,7 +7,7 @@ import json
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
-from api import KEEPS, call, case, connection, own_node, read, records, topic, values, wait_ready
+from tests.clients.http.api import KEEPS, call, case, connection, own_node, read, records, topic, values, wait_ready
 
 NDJSON = {"content-type": "application/x-ndjson"}
 BYTES = {"content-type": "application/octet-stream"}

@@ -10,9 +10,9 @@ import sys
 import tempfile
 import threading
 
-import server
-from api import call, case, own_node, read
-from manual import COMMAND_SECONDS_MAX, Page, Shell, blocks
+from tests.clients.http.api import call, case, own_node, read
+from tests.harness import server
+from tests.harness.manual import COMMAND_SECONDS_MAX, Page, Shell, blocks
 
 PAGE = "docs/guides/http-programs.md"
 # The language of the code blocks, and the start of the commands that run them.

@@ -7,13 +7,14 @@ import secrets
 import subprocess
 
 import confluent_kafka
-import server
-from api import JSON, TOPICS, call, case, connection, own_node, read, topic, values, write
-from cluster import until, until_equal
-from consumer_cases import Consumer
-from open_transaction_cases import get, mixed_topic
-from registry import topic_with
-from rest_proxy import cluster_path, produce, unique
+
+from tests.clients.http.api import JSON, TOPICS, call, case, connection, own_node, read, topic, values, write
+from tests.clients.http.consumer_cases import Consumer
+from tests.clients.http.open_transaction_cases import get, mixed_topic
+from tests.clients.http.registry import topic_with
+from tests.clients.http.rest_proxy import cluster_path, produce, unique
+from tests.harness import server
+from tests.harness.cluster import until, until_equal
 
 
 class Queue:

@@ -1,14 +1,10 @@
 """Opens, commits and aborts transactions with the raw producer of the protocol suite."""
 
 import contextlib
-import sys
 
-import server
-from api import call
-
-sys.path += [str(server.TESTS / "clients" / folder) for folder in ("protocol", "python")]
-from broker import Broker  # noqa: E402
-from transactions import ABORT, COMMIT, Producer  # noqa: E402
+from tests.clients.http.api import call
+from tests.clients.protocol.broker import Broker
+from tests.clients.protocol.transactions import ABORT, COMMIT, Producer
 
 
 class RawProducer:

@@ -4,7 +4,7 @@ import threading
 import time
 from urllib.parse import quote
 
-from api import KEEPS, call, case, raw, read, records, topic, values, write
+from tests.clients.http.api import KEEPS, call, case, raw, read, records, topic, values, write
 
 
 @case

@@ -4,9 +4,9 @@ import json
 import uuid
 from urllib.parse import quote
 
-import server
-from api import call, read, topic, write
-from rest_proxy import encoded
+from tests.clients.http.api import call, read, topic, write
+from tests.clients.http.rest_proxy import encoded
+from tests.harness import server
 
 MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
 AS_BYTES, BY_SCHEMA = "?key_format=base64&value_format=base64", "?value_format=schema"

@@ -4,9 +4,22 @@ import json
 import select
 import socket
 
-from api import call, case, own_node, read, records
-from registry import MEDIA_TYPE, TRIPS, ask, candidate, equal, fails, get, record, recorded, reference, register, versions
-from rest_proxy import cluster_path, refused, unique
+from tests.clients.http.api import call, case, own_node, read, records
+from tests.clients.http.registry import (
+    MEDIA_TYPE,
+    TRIPS,
+    ask,
+    candidate,
+    equal,
+    fails,
+    get,
+    record,
+    recorded,
+    reference,
+    register,
+    versions,
+)
+from tests.clients.http.rest_proxy import cluster_path, refused, unique
 
 FIRST, SECOND, BREAKING = record(id="string"), record(id="string", seats=("int", 1)), record(id="string", zone="int")
 

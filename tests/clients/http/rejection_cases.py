@@ -3,9 +3,9 @@
 import concurrent.futures
 import secrets
 
-from api import KEEPS, TOPICS, call, case, read, topic, values, write
-from cluster import until_equal
-from plugin_files import upload
+from tests.clients.http.api import KEEPS, TOPICS, call, case, read, topic, values, write
+from tests.clients.http.plugin_files import upload
+from tests.harness.cluster import until_equal
 
 WINDOW_MS = 60_000
 

@@ -4,10 +4,10 @@ import concurrent.futures
 import contextlib
 import http.client
 
-import server
-from api import KEEPS, call, case, own_node, read, topic, values, wait_ready, write
-from cluster import until, until_equal
-from plugin_files import upload
+from tests.clients.http.api import KEEPS, call, case, own_node, read, topic, values, wait_ready, write
+from tests.clients.http.plugin_files import upload
+from tests.harness import server
+from tests.harness.cluster import until, until_equal
 
 WINDOW_MS = 60_000
 

@@ -4,8 +4,8 @@ import base64
 import json
 import secrets
 
-import server
-from api import base, call
+from tests.clients.http.api import base, call
+from tests.harness import server
 
 V2 = "application/vnd.kafka.v2+json"
 

@@ -2,10 +2,10 @@
 
 import socket
 
-import server
-from api import KEEPS, TOPICS, base, call, case, connection, own_node, read, topic, values, write
-from plugin_files import upload
-from rest_proxy import V2, Instance, encoded, media, members, produce, refused, stream, unique, v2
+from tests.clients.http.api import KEEPS, TOPICS, base, call, case, connection, own_node, read, topic, values, write
+from tests.clients.http.plugin_files import upload
+from tests.clients.http.rest_proxy import V2, Instance, encoded, media, members, produce, refused, stream, unique, v2
+from tests.harness import server
 
 
 @case

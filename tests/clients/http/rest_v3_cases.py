@@ -2,9 +2,9 @@
 
 import json
 
-import server
-from api import KEEPS, base, call, case, connection, own_node, read, topic, values
-from rest_proxy import V2, Instance, cluster_path, media, produce, refused, stream, unique
+from tests.clients.http.api import KEEPS, base, call, case, connection, own_node, read, topic, values
+from tests.clients.http.rest_proxy import V2, Instance, cluster_path, media, produce, refused, stream, unique
+from tests.harness import server
 
 
 def get(path):

@@ -4,7 +4,7 @@ import collections
 import pathlib
 import re
 
-import routes
+from tests.clients.http import routes
 
 FILE = pathlib.Path(__file__).with_name("ROUTES.md")
 # The corpus reaches every route, but does not check what a successful request does.

@@ -4,8 +4,8 @@ import dataclasses
 import functools
 import re
 
-import server
-from api import call
+from tests.clients.http.api import call
+from tests.harness import server
 
 PARAMETER = re.compile(r"\{(\w+)\}")
 PROXY_ROW = re.compile(r"^\| `(GET|POST|PUT|PATCH|DELETE) (/[^`?]*)", re.MULTILINE)

@@ -4,7 +4,7 @@ import dataclasses
 import json
 import re
 
-import routes
+from tests.clients.http import routes
 
 TOPIC, GROUP, PROCESSOR, SUBJECT = "sample-topic", "sample-group", "sample-processor", "sample-subject"
 # GROUP has no members, so that its offsets can be reset.

@@ -8,15 +8,28 @@ import pathlib
 import tempfile
 import urllib.parse
 
-import processors
-import server
-import wire
-from api import KEEPS, TOPICS, call, case, read, topic, write
-from pipeline_api_cases import millstream, preview, settled, shown, topics_of
-from plugin_files import send_module, upload, upload_example
-from processors import counting, everything, headers, specification
-from registry import AS_BYTES, equal, fails, framed, get, guid_header, record, register, stored, text_of, topic_with, versions, write_bytes
-from rest_proxy import encoded, unique
+from tests.clients.http import processors
+from tests.clients.http.api import KEEPS, TOPICS, call, case, read, topic, write
+from tests.clients.http.pipeline_api_cases import millstream, preview, settled, shown, topics_of
+from tests.clients.http.plugin_files import send_module, upload, upload_example
+from tests.clients.http.processors import counting, everything, headers, specification
+from tests.clients.http.registry import (
+    AS_BYTES,
+    equal,
+    fails,
+    framed,
+    get,
+    guid_header,
+    record,
+    register,
+    stored,
+    text_of,
+    topic_with,
+    versions,
+    write_bytes,
+)
+from tests.clients.http.rest_proxy import encoded, unique
+from tests.harness import server, wire
 
 RIDE_SCHEMAS = {
     "AVRO": record("Ride", zone="string", seats="int", at={"type": "long", "logicalType": "timestamp-millis"}),

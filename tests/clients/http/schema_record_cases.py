@@ -3,15 +3,32 @@
 import json
 from urllib.parse import urlencode
 
-import wire
-from api import Events, call, case, own_node, read, records, topic, values, write
-from export_cases import NDJSON, export, lines
-from registry import (
-    AS_BYTES, BY_SCHEMA, TRIP, TRIP_BYTES, TRIPS, ask, candidate, equal, framed, get, guid_header, record, recorded, register,
-    stored, text_of, topic_with, versions, write_bytes,
+from tests.clients.http.api import Events, call, case, own_node, read, records, topic, values, write
+from tests.clients.http.export_cases import NDJSON, export, lines
+from tests.clients.http.registry import (
+    AS_BYTES,
+    BY_SCHEMA,
+    TRIP,
+    TRIP_BYTES,
+    TRIPS,
+    ask,
+    candidate,
+    equal,
+    framed,
+    get,
+    guid_header,
+    record,
+    recorded,
+    register,
+    stored,
+    text_of,
+    topic_with,
+    versions,
+    write_bytes,
 )  # fmt: skip
-from rest_proxy import Instance, encoded, media, refused, stream, unique, v2
-from validator_cases import INVALID_RECORD, produce
+from tests.clients.http.rest_proxy import Instance, encoded, media, refused, stream, unique, v2
+from tests.clients.http.validator_cases import INVALID_RECORD, produce
+from tests.harness import wire
 
 PROXY_NAMES = {"AVRO": "avro", "PROTOBUF": "protobuf", "JSON": "jsonschema"}
 # Confluent refuses these values. Millstream writes these bytes.

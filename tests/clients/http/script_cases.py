@@ -4,10 +4,10 @@ import contextlib
 import pathlib
 import tempfile
 
-import server
-from api import TOPICS, call, case, read, topic, values, write
-from pipeline_api_cases import YAML, millstream, new_name, settled
-from processors import Processor, everything, headers, send, source
+from tests.clients.http.api import TOPICS, call, case, read, topic, values, write
+from tests.clients.http.pipeline_api_cases import YAML, millstream, new_name, settled
+from tests.clients.http.processors import Processor, everything, headers, send, source
+from tests.harness import server
 
 JAVASCRIPT = {"content-type": "text/javascript; charset=utf-8"}
 EXAMPLES = server.ROOT / "plugins/sdk/javascript/examples"

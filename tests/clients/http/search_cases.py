@@ -5,11 +5,12 @@ import json
 import random
 from urllib.parse import urlencode
 
-from api import KEEPS, Events, call, case, own_node, read, records, topic, values, write
 from confluent_kafka import Producer
-from pipeline_api_cases import millstream
-from plugin_files import upload
-from server import wait_for
+
+from tests.clients.http.api import KEEPS, Events, call, case, own_node, read, records, topic, values, write
+from tests.clients.http.pipeline_api_cases import millstream
+from tests.clients.http.plugin_files import upload
+from tests.harness.server import wait_for
 
 PARTITIONS, PAGES_MAX = 3, 5000
 WORDS = ["plain"] * 20 + ["Needle", "NEEDLES", "Zoë", "a.c", "abc"]

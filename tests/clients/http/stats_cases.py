@@ -6,11 +6,12 @@ import secrets
 import time
 
 import confluent_kafka
-from api import KEEPS, call, case, own_node, topic, wait_ready, write
-from cluster import until, until_equal
-from pipeline_api_cases import Totals
-from processors import Processor
-from raw_transactions import raw_producer
+
+from tests.clients.http.api import KEEPS, call, case, own_node, topic, wait_ready, write
+from tests.clients.http.pipeline_api_cases import Totals
+from tests.clients.http.processors import Processor
+from tests.clients.http.raw_transactions import raw_producer
+from tests.harness.cluster import until, until_equal
 
 HOUR_MS = 3_600_000
 

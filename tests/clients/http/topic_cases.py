@@ -2,7 +2,7 @@
 
 import secrets
 
-from api import TOPICS, call, case, topic
+from tests.clients.http.api import TOPICS, call, case, topic
 
 
 @case

@@ -4,16 +4,16 @@ import contextlib
 import json
 import subprocess
 
-import server
-from api import KEEPS, TIMEOUT, base, call, case, own_node, read, topic, values, write
-from cluster import until
-from pipeline_api_cases import COMMAND_SECONDS_MAX, new_name, preview, settled, shown
-from plugin_files import upload
-from processors import Processor, headers
-from registry import AS_BYTES, equal, record, register
-from rest_proxy import encoded
-from script_cases import upload as upload_script
-from validator_cases import librdkafka
+from tests.clients.http.api import KEEPS, TIMEOUT, base, call, case, own_node, read, topic, values, write
+from tests.clients.http.pipeline_api_cases import COMMAND_SECONDS_MAX, new_name, preview, settled, shown
+from tests.clients.http.plugin_files import upload
+from tests.clients.http.processors import Processor, headers
+from tests.clients.http.registry import AS_BYTES, equal, record, register
+from tests.clients.http.rest_proxy import encoded
+from tests.clients.http.script_cases import upload as upload_script
+from tests.clients.http.validator_cases import librdkafka
+from tests.harness import server
+from tests.harness.cluster import until
 
 KEYS = ["a:1", "a:2", "b:1", "b:2", "c:1", "42", 42, {"id": 7}]
 ROWS = [{"key": key, "value": {"n": number, "id": 2**60 + 1}} for number, key in enumerate(KEYS)]

@@ -7,13 +7,12 @@ import subprocess
 
 import confluent_kafka
 
-import server
-import wire
-from api import KEEPS, TIMEOUT, TOPICS, call, case, own_node, read, records, topic, values, write
-from cluster import until_equal
-from messages import Request
-from plugin_files import upload
-from processors import Processor
+from tests.clients.http.api import KEEPS, TIMEOUT, TOPICS, call, case, own_node, read, records, topic, values, write
+from tests.clients.http.plugin_files import upload
+from tests.clients.http.processors import Processor
+from tests.harness import server, wire
+from tests.harness.cluster import until_equal
+from tests.harness.messages import Request
 
 LEADER_NOT_AVAILABLE, INVALID_TOPIC, INVALID_RECORD = 5, 17, 87
 GOOD, BAD = '{"id":1}', '{"name":1}'

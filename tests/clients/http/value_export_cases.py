@@ -8,14 +8,14 @@ import json
 import pathlib
 import tempfile
 
-from api import KEEPS, call, case, connection, own_node, raw, read, records, topic, write
-from cluster import until
-from export_cases import export, lines
-from manual import Page
-from manual_cases import create, equal, reader
-from pipeline_api_cases import millstream
-from raw_transactions import raw_producer
-from registry import register
+from tests.clients.http.api import KEEPS, call, case, connection, own_node, raw, read, records, topic, write
+from tests.clients.http.export_cases import export, lines
+from tests.clients.http.manual_cases import create, equal, reader
+from tests.clients.http.pipeline_api_cases import millstream
+from tests.clients.http.raw_transactions import raw_producer
+from tests.clients.http.registry import register
+from tests.harness.cluster import until
+from tests.harness.manual import Page
 
 # More than the node sends with the status.
 MANY = 10_001

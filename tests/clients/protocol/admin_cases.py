@@ -1,8 +1,15 @@
 """ApiVersions, Metadata and administrative requests."""
 
-from batches import batch
-from broker import BROKER_RESOURCE, OPERATIONS_NOT_REQUESTED, TIMEOUT_MS, TOPIC_RESOURCE, Error, error_codes
-from suite import Suite, equal, eventually, name
+from tests.clients.protocol.batches import batch
+from tests.clients.protocol.broker import (
+    BROKER_RESOURCE,
+    OPERATIONS_NOT_REQUESTED,
+    TIMEOUT_MS,
+    TOPIC_RESOURCE,
+    Error,
+    error_codes,
+)
+from tests.clients.python.suite import Suite, equal, eventually, name
 
 CASES = Suite()
 LOGGER_RESOURCE, METRICS_RESOURCE, GROUP_RESOURCE = 8, 16, 32

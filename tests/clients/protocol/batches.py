@@ -7,8 +7,8 @@ import gzip
 import struct
 import time
 
-from messages import unsigned_varint
-from wire import crc32c, varint
+from tests.harness.messages import unsigned_varint
+from tests.harness.wire import crc32c, varint
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 LOG_APPEND_TIME, TRANSACTIONAL = 0x08, 0x10

@@ -6,9 +6,9 @@ import select
 import socket
 import struct
 
-from messages import Codec
-from suite import equal, eventually, name
-from wire import FETCH_BYTES
+from tests.clients.python.suite import equal, eventually, name
+from tests.harness.messages import Codec
+from tests.harness.wire import FETCH_BYTES
 
 TIMEOUT_MS = 60_000
 TOPIC_RESOURCE, BROKER_RESOURCE, GROUP_RESOURCE = 2, 4, 32

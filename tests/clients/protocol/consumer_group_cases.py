@@ -1,9 +1,17 @@
 """The consumer protocol (KIP-848). The brokers may number epochs differently, so cases only compare their order."""
 
-from broker import TIMEOUT_MS, Error, error_codes
-from members import LEAVE, LEAVE_TEMPORARILY, UNKNOWN_ID, ConsumerMember, ShareMember, partition_set, settle
-from suite import Suite, equal, eventually, name
-from transactions import ABORT, Producer, check_table, group_offset
+from tests.clients.protocol.broker import TIMEOUT_MS, Error, error_codes
+from tests.clients.protocol.members import (
+    LEAVE,
+    LEAVE_TEMPORARILY,
+    UNKNOWN_ID,
+    ConsumerMember,
+    ShareMember,
+    partition_set,
+    settle,
+)
+from tests.clients.protocol.transactions import ABORT, Producer, check_table, group_offset
+from tests.clients.python.suite import Suite, equal, eventually, name
 
 CASES = Suite()
 

@@ -1,8 +1,8 @@
 """Tests when Fetch waits. The maximum wait exceeds the socket timeout, so an unexpected wait fails the case."""
 
-from batches import batch, now
-from broker import LATEST, MAX_TIMESTAMP, TIMEOUT_MS, Broker, Error, error_codes
-from suite import Suite, equal, name
+from tests.clients.protocol.batches import batch, now
+from tests.clients.protocol.broker import LATEST, MAX_TIMESTAMP, TIMEOUT_MS, Broker, Error, error_codes
+from tests.clients.python.suite import Suite, equal, name
 
 CASES = Suite()
 VERSIONS = (4, 12, 17)

@@ -2,12 +2,12 @@
 
 import contextlib
 
-from batches import batch
-from broker import READ_COMMITTED, TIMEOUT_MS, Error
-from fetch_cases import SILENCE_SECONDS
-from members import CLOSE, ENDLESS_MS, FetchSession
-from suite import Suite, equal, eventually
-from transactions import COMMIT, Producer
+from tests.clients.protocol.batches import batch
+from tests.clients.protocol.broker import READ_COMMITTED, TIMEOUT_MS, Error
+from tests.clients.protocol.fetch_cases import SILENCE_SECONDS
+from tests.clients.protocol.members import CLOSE, ENDLESS_MS, FetchSession
+from tests.clients.protocol.transactions import COMMIT, Producer
+from tests.clients.python.suite import Suite, equal, eventually
 
 CASES = Suite()
 BOTH, BOTH_EMPTY = {0: {}, 1: {}}, {0: [], 1: []}

@@ -6,9 +6,9 @@ A `coordinator` is anything whose `call` reaches the group's coordinator.
 import base64
 import os
 
-import wire
-from broker import TIMEOUT_MS, Broker, Error, final_answer
-from suite import equal, eventually
+from tests.clients.protocol.broker import TIMEOUT_MS, Broker, Error, final_answer
+from tests.clients.python.suite import equal, eventually
+from tests.harness import wire
 
 JOIN, LEAVE, LEAVE_TEMPORARILY = 0, -1, -2
 OPEN, CLOSE = 0, -1

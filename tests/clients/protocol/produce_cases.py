@@ -1,8 +1,18 @@
 """Tests which batches Produce accepts and which errors it returns."""
 
-from batches import CODECS, LOG_APPEND_TIME, LZ4_HEADER, LZ4_LINKED_HEADER, batch, batch_around, compress, now, record
-from broker import LATEST, MAX_TIMESTAMP, Error
-from suite import Suite, equal
+from tests.clients.protocol.batches import (
+    CODECS,
+    LOG_APPEND_TIME,
+    LZ4_HEADER,
+    LZ4_LINKED_HEADER,
+    batch,
+    batch_around,
+    compress,
+    now,
+    record,
+)
+from tests.clients.protocol.broker import LATEST, MAX_TIMESTAMP, Error
+from tests.clients.python.suite import Suite, equal
 
 CASES = Suite()
 MIB = 1 << 20

@@ -9,19 +9,21 @@ import functools
 import sys
 import tempfile
 
-import admin_cases
-import consumer_group_cases
-import fetch_cases
-import fetch_session_cases
-import produce_cases
-import second_node_cases
-import server as harness
-import share_cases
-import transaction_cases
-import transaction_log_cases
-import transaction_offset_cases
-from broker import Broker
-from suite import Suite
+from tests.clients.protocol import (
+    admin_cases,
+    consumer_group_cases,
+    fetch_cases,
+    fetch_session_cases,
+    produce_cases,
+    second_node_cases,
+    share_cases,
+    transaction_cases,
+    transaction_log_cases,
+    transaction_offset_cases,
+)
+from tests.clients.protocol.broker import Broker
+from tests.clients.python.suite import Suite
+from tests.harness import server as harness
 
 
 def run_on_bootstrap(case, bootstrap):

@@ -1,12 +1,19 @@
 """Cases that need a fresh node with SETTINGS. Each gets a connection to its broker and one to its controller."""
 
-import wire
-from admin_cases import check_api_versions
-from batches import batch, now
-from broker import EARLIEST, OPERATIONS_NOT_REQUESTED, TIMEOUT_MS, TOPIC_RESOURCE, Error, error_codes
-from members import ACCEPT, GAP
-from share_cases import Queue
-from suite import Suite, equal, eventually, name
+from tests.clients.protocol.admin_cases import check_api_versions
+from tests.clients.protocol.batches import batch, now
+from tests.clients.protocol.broker import (
+    EARLIEST,
+    OPERATIONS_NOT_REQUESTED,
+    TIMEOUT_MS,
+    TOPIC_RESOURCE,
+    Error,
+    error_codes,
+)
+from tests.clients.protocol.members import ACCEPT, GAP
+from tests.clients.protocol.share_cases import Queue
+from tests.clients.python.suite import Suite, equal, eventually, name
+from tests.harness import wire
 
 CASES = Suite()
 SETTINGS = {

@@ -2,12 +2,11 @@
 
 import contextlib
 
-import wire
-from batches import batch_around, pair, record
-from broker import LATEST, TIMEOUT_MS, Error, error_codes, final_answer
-from consumer_group_cases import check_requests
-from fetch_cases import SILENCE_SECONDS
-from members import (
+from tests.clients.protocol.batches import batch_around, pair, record
+from tests.clients.protocol.broker import LATEST, TIMEOUT_MS, Error, error_codes, final_answer
+from tests.clients.protocol.consumer_group_cases import check_requests
+from tests.clients.protocol.fetch_cases import SILENCE_SECONDS
+from tests.clients.protocol.members import (
     ACCEPT,
     CLOSE,
     ENDLESS_MS,
@@ -27,8 +26,9 @@ from members import (
     share_key,
     share_progress,
 )
-from suite import Suite, equal, eventually, name
-from transactions import ABORT, COMMIT, Producer, check_table
+from tests.clients.protocol.transactions import ABORT, COMMIT, Producer, check_table
+from tests.clients.python.suite import Suite, equal, eventually, name
+from tests.harness import wire
 
 CASES = Suite()
 NO_FETCH = {"MaxWaitMs": 0, "MinBytes": 0, "MaxBytes": 0, "MaxRecords": 0, "BatchSize": 0}

@@ -1,9 +1,8 @@
 """The transaction coordinator. Epochs in the tables are relative to the producer's epoch before the request."""
 
-from batches import now
-from broker import Error, final_answer
-from suite import Suite, equal, eventually, name
-from transactions import (
+from tests.clients.protocol.batches import now
+from tests.clients.protocol.broker import Error, final_answer
+from tests.clients.protocol.transactions import (
     ABORT,
     ABORTED,
     COMMIT,
@@ -20,6 +19,7 @@ from transactions import (
     partition_errors,
     producer_in,
 )
+from tests.clients.python.suite import Suite, equal, eventually, name
 
 CASES = Suite()
 OK, FENCED, INVALID_STATE = Error.NONE, Error.PRODUCER_FENCED, Error.INVALID_TXN_STATE

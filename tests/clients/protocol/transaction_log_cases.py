@@ -2,12 +2,32 @@
 
 import struct
 
-import wire
-from batches import TRANSACTIONAL, batch, now
-from broker import EARLIEST, LATEST, MAX_TIMESTAMP, READ_COMMITTED, READ_UNCOMMITTED, TIMEOUT_MS, Broker, Error
-from fetch_cases import MIB, SILENCE_SECONDS, VERSIONS, receive_partitions, send_fetch
-from suite import Suite, equal, name
-from transactions import ABORT, COMMIT, COMMITTED, EMPTY, V1, V2, Producer, check_table, ends, producer_in
+from tests.clients.protocol.batches import TRANSACTIONAL, batch, now
+from tests.clients.protocol.broker import (
+    EARLIEST,
+    LATEST,
+    MAX_TIMESTAMP,
+    READ_COMMITTED,
+    READ_UNCOMMITTED,
+    TIMEOUT_MS,
+    Broker,
+    Error,
+)
+from tests.clients.protocol.fetch_cases import MIB, SILENCE_SECONDS, VERSIONS, receive_partitions, send_fetch
+from tests.clients.protocol.transactions import (
+    ABORT,
+    COMMIT,
+    COMMITTED,
+    EMPTY,
+    V1,
+    V2,
+    Producer,
+    check_table,
+    ends,
+    producer_in,
+)
+from tests.clients.python.suite import Suite, equal, name
+from tests.harness import wire
 
 CASES = Suite()
 OK, OLD_EPOCH, OUT_OF_ORDER = Error.NONE, Error.INVALID_PRODUCER_EPOCH, Error.OUT_OF_ORDER_SEQUENCE_NUMBER

@@ -1,8 +1,8 @@
 """Group offsets in transactions. A group from `new_group` has committed offset 0."""
 
-from broker import Error, error_codes
-from suite import Suite, equal, name
-from transactions import ABORT, COMMIT, EMPTY, V1, Producer, check_table, group_offset
+from tests.clients.protocol.broker import Error, error_codes
+from tests.clients.protocol.transactions import ABORT, COMMIT, EMPTY, V1, Producer, check_table, group_offset
+from tests.clients.python.suite import Suite, equal, name
 
 CASES = Suite()
 OK, UNSTABLE, UNKNOWN_MEMBER = Error.NONE, Error.UNSTABLE_OFFSET_COMMIT, Error.UNKNOWN_MEMBER_ID

@@ -7,9 +7,9 @@ back in those cases, so only the final answers are comparable.
 import copy
 import dataclasses
 
-from batches import TRANSACTIONAL, batch
-from broker import LATEST, READ_COMMITTED, Error, final_answer
-from suite import equal, eventually, name
+from tests.clients.protocol.batches import TRANSACTIONAL, batch
+from tests.clients.protocol.broker import LATEST, READ_COMMITTED, Error, final_answer
+from tests.clients.python.suite import equal, eventually, name
 
 TRANSACTION_KEY = 1
 # No transaction times out while a case runs.

@@ -6,8 +6,8 @@ import threading
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
 
-from murmur2 import partition_of
-from suite import equal, eventually, name
+from tests.clients.python.suite import equal, eventually, name
+from tests.harness.murmur2 import partition_of
 
 READ_MILLIS_MAX = 60_000
 

@@ -26,8 +26,8 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from murmur2 import partition_of
-from suite import equal, eventually, name
+from tests.clients.python.suite import equal, eventually, name
+from tests.harness.murmur2 import partition_of
 
 READ_SECONDS_MAX = 60
 # What may be said of a partition for a moment after its topic was created.

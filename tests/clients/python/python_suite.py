@@ -1,9 +1,7 @@
 """Tests the Python clients against a bootstrap server."""
 
-import kafka_python_cases
-import librdkafka_cases
-import transaction_client_cases
-from suite import Suite
+from tests.clients.python import kafka_python_cases, librdkafka_cases, transaction_client_cases
+from tests.clients.python.suite import Suite
 
 
 def main():

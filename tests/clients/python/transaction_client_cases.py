@@ -2,11 +2,12 @@
 
 import confluent_kafka
 import kafka
-import kafka_python_cases as pure
-import librdkafka_cases as native
 from confluent_kafka import KafkaError, KafkaException
 from kafka.errors import ProducerFencedError
-from suite import equal, name
+
+from tests.clients.python import kafka_python_cases as pure
+from tests.clients.python import librdkafka_cases as native
+from tests.clients.python.suite import equal, name
 
 WAIT_SECONDS = 60
 INPUT = [(None, value, None, 0) for value in (b"a", b"b", b"c")]

@@ -1,10 +1,9 @@
 """Administers a cluster with raw requests. `KafkaTools` takes the same steps with Kafka's command-line tools."""
 
-from cluster import until, until_equal
-
-from steps import quorum
-from steps.errors import Error, succeeds
-from steps.topic import TIMEOUT_MS, Topic
+from tests.cluster.steps import quorum
+from tests.cluster.steps.errors import Error, succeeds
+from tests.cluster.steps.topic import TIMEOUT_MS, Topic
+from tests.harness.cluster import until, until_equal
 
 RESOURCE_TYPES = {"topics": 2, "brokers": 4}
 ELECTION_TYPES = {"preferred": 0, "unclean": 1}

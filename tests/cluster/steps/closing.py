@@ -1,13 +1,11 @@
 """Closes the windows of a pipeline while the node or worker that has the request is killed."""
 
 import contextlib
-import http.client
 
-from cluster import until
-
-from steps.pipeline_cases import Expected, Record
-from steps.pipelines import total
-from steps.scenario import equal
+from tests.cluster.steps.pipeline_cases import Expected, Record
+from tests.cluster.steps.pipelines import total
+from tests.cluster.steps.scenario import equal
+from tests.harness.cluster import until
 
 HOUR_MS = 3_600_000
 START_MS = 16_000 * 24 * HOUR_MS
@@ -42,7 +40,7 @@ def close_across_a_kill(pipelines, nodes, after_kill=lambda: None):
     pipelines.settle("days")
     # The open transaction keeps the request unfinished.
     pipelines.writer.begin(views(range(30)))
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", victim.http_port)) as connection:
+    with contextlib.closing(victim.http_connection()) as connection:
         connection.request("POST", "/api/v1/pipelines/days/close-windows", headers={"content-type": "application/json"})
         for node in nodes:
             until(lambda: "closing_windows" in node.request("GET", "pipelines/days/status")[1], f"{node} knows the request")

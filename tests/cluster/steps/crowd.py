@@ -15,8 +15,8 @@ import ssl
 import struct
 import time
 
-import server as harness
-import wire
+from tests.harness import server as harness
+from tests.harness import wire
 
 MIB = 1 << 20
 # The default of `fetch.max.bytes`.

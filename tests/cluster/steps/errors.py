@@ -3,7 +3,7 @@
 import contextlib
 import enum
 
-from cluster import until
+from tests.harness.cluster import until
 
 
 class Error(enum.IntEnum):

@@ -1,9 +1,8 @@
 """Commits and fetches a group's offsets with raw requests."""
 
-from cluster import WAIT_SECONDS, until
-
-from steps.errors import Error, succeeds
-from steps.scenario import equal
+from tests.cluster.steps.errors import Error, succeeds
+from tests.cluster.steps.scenario import equal
+from tests.harness.cluster import WAIT_SECONDS, until
 
 OFFSETS_TOPIC = "__consumer_offsets"
 GROUP_KEY, TRANSACTION_KEY = 0, 1

@@ -4,9 +4,8 @@ import functools
 import subprocess
 import tempfile
 
-import server as harness
-
-from steps.kafka_tools import PEER
+from tests.cluster.steps.kafka_tools import PEER
+from tests.harness import server as harness
 
 SOURCES = harness.TESTS / "cluster" / "java"
 LOG_TAIL_LINES = 60

@@ -6,12 +6,11 @@ import json
 import re
 import subprocess
 
-import server as harness
-
-from steps.admin import ALL_BROKERS, Admin
-from steps.errors import Error, Refused
-from steps.scenario import contains
-from steps.topic import NO_LEADER
+from tests.cluster.steps.admin import ALL_BROKERS, Admin
+from tests.cluster.steps.errors import Error, Refused
+from tests.cluster.steps.scenario import contains
+from tests.cluster.steps.topic import NO_LEADER
+from tests.harness import server as harness
 
 TOOL_SECONDS_MAX = 180
 PEER = harness.TESTS / "peers" / "kafka"

@@ -3,10 +3,9 @@
 import itertools
 import json
 
-from cluster import until
-
-from steps.pipeline_cases import Record
-from steps.scenario import equal
+from tests.cluster.steps.pipeline_cases import Record
+from tests.cluster.steps.scenario import equal
+from tests.harness.cluster import until
 
 START_MS = 1_700_000_000_000
 

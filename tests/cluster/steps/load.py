@@ -6,13 +6,13 @@ import json
 import subprocess
 import threading
 
-import server as harness
-from cluster import WAIT_SECONDS, until, until_equal
 from confluent_kafka import Consumer, Producer
 
-from steps import kafka_tools
-from steps.group import Group
-from steps.scenario import equal
+from tests.cluster.steps import kafka_tools
+from tests.cluster.steps.group import Group
+from tests.cluster.steps.scenario import equal
+from tests.harness import server as harness
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
 
 GROUP = "load"
 RECORDS_PER_SECOND = 200

@@ -3,11 +3,10 @@
 import json
 import subprocess
 
-import server as harness
-from cluster import WAIT_SECONDS, until_equal
-
-from steps.errors import Refused
-from steps.scenario import contains, equal
+from tests.cluster.steps.errors import Refused
+from tests.cluster.steps.scenario import contains, equal
+from tests.harness import server as harness
+from tests.harness.cluster import WAIT_SECONDS, until_equal
 
 
 def _flags(options):

@@ -15,8 +15,8 @@ import sqlite3
 import zlib
 import zoneinfo
 
-import datasets
-import server as harness
+from tests.feed import datasets
+from tests.harness import server as harness
 
 FOLDER = harness.TESTS / "cases" / "pipelines"
 NAMES = sorted(path.stem for path in FOLDER.glob("*.sql"))

@@ -6,15 +6,15 @@ import json
 import os
 import subprocess
 
-import server as harness
-from api_client import ApiClient, Unreachable
-from cluster import WAIT_SECONDS, until
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 
-from steps import pipeline_cases
-from steps.load import client_config
-from steps.pipeline_cases import FOLDER, NAMES, compact
-from steps.scenario import equal
+from tests.cluster.steps import pipeline_cases
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.pipeline_cases import FOLDER, NAMES, compact
+from tests.cluster.steps.scenario import equal
+from tests.harness import server as harness
+from tests.harness.api_client import ApiClient, Unreachable
+from tests.harness.cluster import WAIT_SECONDS, until
 
 # Longer than a transaction's timeout, which a dead worker's results can wait for.
 RESULT_SECONDS_MAX = 150

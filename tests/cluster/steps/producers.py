@@ -6,14 +6,14 @@ Java uses transactions V2 if the cluster has them. librdkafka always uses the ol
 import contextlib
 import subprocess
 
-from cluster import WAIT_SECONDS
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from steps.errors import Refused
-from steps.java import Program
-from steps.load import client_config
-from steps.scenario import equal
-from steps.transaction import LONG_TIMEOUT_MS
+from tests.cluster.steps.errors import Refused
+from tests.cluster.steps.java import Program
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.scenario import equal
+from tests.cluster.steps.transaction import LONG_TIMEOUT_MS
+from tests.harness.cluster import WAIT_SECONDS
 
 
 class JavaProducer:

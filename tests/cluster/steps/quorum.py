@@ -4,9 +4,8 @@ import base64
 import dataclasses
 import re
 
-from cluster import until, until_equal
-
-from steps.errors import failures
+from tests.cluster.steps.errors import failures
+from tests.harness.cluster import until, until_equal
 
 METADATA_TOPIC = "__cluster_metadata"
 

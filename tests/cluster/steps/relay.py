@@ -9,7 +9,7 @@ import select
 import socket
 import threading
 
-from cluster import claim_port
+from tests.harness.cluster import claim_port
 
 CHUNK_BYTES = 1 << 16
 

@@ -24,11 +24,15 @@ class Scenario:
     needs_java: bool = False
 
     @property
+    def subject(self):
+        return self.run.__module__.removeprefix("tests.cluster.")
+
+    @property
     def name(self):
-        return f"{self.run.__module__}.{self.run.__name__}"
+        return f"{self.subject}.{self.run.__name__}"
 
     def matches(self, name):
-        return name in (self.name, self.run.__module__) or f"{self.run.__name__}_".startswith(f"{name}_")
+        return name in (self.name, self.subject) or f"{self.run.__name__}_".startswith(f"{name}_")
 
 
 def scenario(function):

@@ -3,19 +3,18 @@
 import base64
 import contextlib
 import dataclasses
-import http.client
-import json
 import random
 import secrets
 import ssl
 import subprocess
 
-import server as harness
-from cluster import COMBINED, WAIT_SECONDS, Node, until, until_equal
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
-from steps.load import client_config
-from steps.scenario import equal
+from tests.cluster.steps.load import client_config
+from tests.cluster.steps.scenario import equal
+from tests.harness import server as harness
+from tests.harness.cluster import COMBINED, WAIT_SECONDS, Node, until, until_equal
+from tests.harness.http_api import Endpoint
 
 KAFKA_PORT, HTTP_PORT = 9092, 8080
 STORE_PASSWORD, KEY_PASSWORD = "store-secret", "key-secret"
@@ -42,40 +41,6 @@ class User:
         return {"sasl.mechanism": mechanism, "sasl.username": self.name, "sasl.password": self.password}
 
 
-@dataclasses.dataclass
-class Https:
-    """A node's HTTP API, as one caller sees it. A relative path is below /api/v1."""
-
-    host: str
-    port: int
-    context: ssl.SSLContext
-    headers: dict
-    source: tuple | None = None
-
-    @contextlib.contextmanager
-    def open(self, method, path, body=None, headers=None):
-        kind = "application/wasm" if isinstance(body, bytes) else "application/json"
-        body = json.dumps(body) if isinstance(body, dict) else body
-        connection = http.client.HTTPSConnection(self.host, self.port, timeout=WAIT_SECONDS, context=self.context, source_address=self.source)
-        with contextlib.closing(connection):
-            headers = {"content-type": kind, **self.headers, **(headers or {})}
-            connection.request(method, path if path.startswith("/") else f"/api/v1/{path}", body, headers)
-            yield connection.getresponse()
-
-    def request(self, *arguments, **options):
-        with self.open(*arguments, **options) as response:
-            return response.status, response.read().decode()
-
-    def status(self, *arguments, **options):
-        with self.open(*arguments, **options) as response:
-            return response.status
-
-    def api(self, method, path, body=None):
-        status, text = self.request(method, path, body)
-        assert status in (200, 201, 204), f"{method} {path} on {self.host} returned {status}: {text}"
-        return json.loads(text) if text else None
-
-
 class InitializedNode(Node):
     """Runs the file that `security init` wrote for `host`."""
 
@@ -93,7 +58,7 @@ class InitializedNode(Node):
 
     def https(self, user=None):
         context = ssl.create_default_context(cafile=self.folder / "ca.pem")
-        return Https(self.host, HTTP_PORT, context, user.headers if user else {})
+        return Endpoint(self.host, HTTP_PORT, context, user.headers if user else {})
 
     def certificate(self, port):
         return ssl.get_server_certificate((self.host, port), timeout=WAIT_SECONDS)

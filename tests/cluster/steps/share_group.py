@@ -2,13 +2,21 @@
 
 import contextlib
 
-from broker import Broker
-from cluster import until, until_equal
-from members import ACCEPT, QUEUE_CONFIGS, REJECT, RELEASE, ShareMember, ShareSession, partition_set, share_progress
-
-from steps.errors import TRANSIENT, Error, succeeds
-from steps.group import Group
-from steps.scenario import equal
+from tests.clients.protocol.broker import Broker
+from tests.clients.protocol.members import (
+    ACCEPT,
+    QUEUE_CONFIGS,
+    REJECT,
+    RELEASE,
+    ShareMember,
+    ShareSession,
+    partition_set,
+    share_progress,
+)
+from tests.cluster.steps.errors import TRANSIENT, Error, succeeds
+from tests.cluster.steps.group import Group
+from tests.cluster.steps.scenario import equal
+from tests.harness.cluster import until, until_equal
 
 STATE_TOPIC = "__share_group_state"
 SETTINGS = {

@@ -3,12 +3,11 @@
 import dataclasses
 import struct
 
-import wire
-from cluster import WAIT_SECONDS, until, until_equal
-from messages import Request
-
-from steps.errors import TRANSIENT, Refused, succeeds
-from steps.scenario import equal
+from tests.cluster.steps.errors import TRANSIENT, Refused, succeeds
+from tests.cluster.steps.scenario import equal
+from tests.harness import wire
+from tests.harness.cluster import WAIT_SECONDS, until, until_equal
+from tests.harness.messages import Request
 
 NO_LEADER = -1
 ALL = -1

@@ -5,13 +5,12 @@ import dataclasses
 import socket
 import struct
 
-import wire
-from cluster import WAIT_SECONDS
-from messages import Codec
-
-from steps.errors import TRANSIENT, Error, succeeds
-from steps.group import TRANSACTION_KEY, coordinator_of
-from steps.topic import ATTRIBUTES_AT, CHECKSUM_AT, TRANSACTIONAL, produce_result
+from tests.cluster.steps.errors import TRANSIENT, Error, succeeds
+from tests.cluster.steps.group import TRANSACTION_KEY, coordinator_of
+from tests.cluster.steps.topic import ATTRIBUTES_AT, CHECKSUM_AT, TRANSACTIONAL, produce_result
+from tests.harness import wire
+from tests.harness.cluster import WAIT_SECONDS
+from tests.harness.messages import Codec
 
 STATE_TOPIC = "__transaction_state"
 # Longer than any scenario.

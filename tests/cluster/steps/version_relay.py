@@ -5,8 +5,8 @@ import socket
 import struct
 import threading
 
-from cluster import claim_port
-from messages import Codec, schema
+from tests.harness.cluster import claim_port
+from tests.harness.messages import Codec, schema
 
 API_VERSIONS_KEY = 18
 # The highest versions, chosen at or below those of Redpanda's releases of 2024. They have no topic ids and no DescribeCluster.

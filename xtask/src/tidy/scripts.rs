@@ -15,6 +15,8 @@ const NOT_TESTS: &[&str] = &[
     "tests/bench",
     // They fetch, start or measure other products.
     "tests/peers",
+    // It starts the Python scripts.
+    "tests/python",
     // It records a release.
     "tests/released/record",
 ];

@@ -4,6 +4,8 @@ import http.client
 import json
 import urllib.parse
 
+from tests.harness.http_api import Endpoint
+
 RESPONSE_SECONDS_MAX = 60
 # The node compiles an uploaded module before it answers, which takes minutes for Python on a busy machine.
 UPLOAD_SECONDS_MAX = 600
@@ -32,7 +34,7 @@ class ApiClient:
         if parts.scheme != "http" or not parts.netloc or parts.path.strip("/"):
             raise ValueError(f"{url!r} is not http://HOST:PORT")
         self.url = f"http://{parts.netloc}"
-        self._address = parts.netloc
+        self._endpoint = Endpoint.at(self.url, response_seconds_max=RESPONSE_SECONDS_MAX)
         self._connection = None
 
     def call(self, method, path, body=None, content_type="application/json", accept="application/json"):
@@ -42,7 +44,7 @@ class ApiClient:
         headers = {"accept": accept, "content-type": content_type}
         try:
             if self._connection is None:
-                self._connection = http.client.HTTPConnection(self._address, timeout=RESPONSE_SECONDS_MAX)
+                self._connection = self._endpoint.http_connection()
             self._connection.request(method, path, body=body, headers=headers)
             self._connection.sock.settimeout(UPLOAD_SECONDS_MAX if content_type == "application/wasm" else RESPONSE_SECONDS_MAX)
             response = self._connection.getresponse()

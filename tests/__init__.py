@@ -1,0 +1,1 @@
+"""The tests that need more than Rust. `tests/python` runs them, and README.md describes them."""
