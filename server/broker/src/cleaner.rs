@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use memory::Purpose;
 use model::causes::describe;
-use model::{Gather, Offset, PartitionIndex, TopicName};
+use model::{Offset, PartitionIndex, TopicName};
 use storage::PartitionLog;
 use storage::compaction::{Backlog, CleanError, CleanedSegment, Cleaning, CleaningLimits, SwapError, Tally, View};
 use tracing::{debug, error, info, warn};
@@ -142,7 +142,7 @@ impl Cleaner {
         let progress = partitions
             .iter()
             .filter_map(|partition| Some((partition.index(), progress(&self.broker, partition)?)));
-        progress.gather()
+        progress.collect()
     }
 
     /// Stops and joins the threads, interrupting any running round.

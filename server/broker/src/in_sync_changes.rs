@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::image::LOST_DIRECTORY;
-use model::Gather;
 use protocol::Response;
 use replication::alter_partition::{self, Proposals};
 use replication::{FollowerSilence, PartitionKey, Reachability};
@@ -91,7 +90,7 @@ async fn send(broker: &Broker, keys: &[PartitionKey]) {
         let partition = broker.partitions().get(key.0, key.1)?;
         Some((*key, partition.with_replica(|replica| replica.take_proposal())?))
     });
-    let proposals: Proposals = proposals.gather();
+    let proposals: Proposals = proposals.collect();
     if proposals.is_empty() {
         return;
     }

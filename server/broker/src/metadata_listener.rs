@@ -15,7 +15,7 @@ use config::BrokerSettings;
 use metadata::Delta;
 use metadata::image::{ConfigResourceType, Image, LOST_DIRECTORY, PartitionImage, TopicImage};
 use model::causes::describe;
-use model::{BrokerId, Gather, PartitionIndex, TopicPartition, Uuid};
+use model::{BrokerId, PartitionIndex, TopicPartition, Uuid};
 use replication::{PartitionKey, PartitionState};
 use tracing::{error, info, warn};
 
@@ -174,8 +174,8 @@ impl<'a> Update<'a> {
         let topics = &self.image.topics;
         let configured = delta.configs.iter().filter(|it| it.kind == ConfigResourceType::Topic);
         let whole: BTreeSet<Uuid> = match all {
-            true => topics.iter().map(|topic| topic.id).gather(),
-            false => configured.filter_map(|it| Some(topics.by_name(&it.name)?.id)).gather(),
+            true => topics.iter().map(|topic| topic.id).collect(),
+            false => configured.filter_map(|it| Some(topics.by_name(&it.name)?.id)).collect(),
         };
         for topic in whole.iter().filter_map(|id| topics.by_id(*id)) {
             self.visit(topic, topic.partitions.keys().copied(), true);

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::record_batch::Record;
-use model::{ErrorCode, Gather, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
+use model::{ErrorCode, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
 use tokio::time::Instant;
 
 use crate::Boxed;
@@ -209,7 +209,7 @@ impl GroupMember {
             .iter()
             .filter(|(partition, offset)| self.committed.get(*partition) != Some(*offset))
             .map(|(partition, offset)| (partition.clone(), *offset))
-            .gather();
+            .collect();
         let Some(joined) = &self.joined else { return Ok(()) };
         if moved.is_empty() {
             return Ok(());

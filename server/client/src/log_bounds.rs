@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use model::{ErrorCode, Gather, TopicPartition};
+use model::{ErrorCode, TopicPartition};
 
 use crate::admin::OffsetSpec;
 use crate::{CallContext, Client, Error, Isolation, Topic};
@@ -39,7 +39,7 @@ pub async fn offsets(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-    let specs = partitions.iter().map(|name| (name.clone(), spec)).gather();
+    let specs = partitions.iter().map(|name| (name.clone(), spec)).collect();
     let mut offsets = BTreeMap::new();
     for (name, found) in client
         .list_available_offsets(context, &specs, Isolation::ReadCommitted)

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use model::{BrokerId, ErrorCode, Gather, GroupId, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, GroupId, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
 use protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use protocol::messages::metadata_response::{
@@ -334,7 +334,7 @@ impl Client {
                     .iter()
                     .filter_map(node_from)
                     .map(|node| (node.id, node))
-                    .gather(),
+                    .collect(),
                 controller: BrokerId::from_wire(response.controller_id),
             });
             Ok(response)

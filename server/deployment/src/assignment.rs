@@ -13,7 +13,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use model::{BrokerId, Gather, LeaderEpoch, PartitionIndex};
+use model::{BrokerId, LeaderEpoch, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
 /// The number of tasks of each processor.
@@ -117,7 +117,7 @@ impl Assignment {
             .tasks
             .iter()
             .map(|(name, owners)| (name.clone(), own(owners)))
-            .gather();
+            .collect();
         Candidate {
             worker,
             epoch: self.epoch,
@@ -173,7 +173,7 @@ impl Candidate {
 }
 
 fn counts<T>(tasks: &BTreeMap<String, Vec<T>>) -> TaskCounts {
-    tasks.iter().map(|(name, tasks)| (name.clone(), tasks.len())).gather()
+    tasks.iter().map(|(name, tasks)| (name.clone(), tasks.len())).collect()
 }
 
 /// Returns the partitions of each worker, by processor. `claims` has the last worker of each task, by processor and partition.

@@ -14,7 +14,7 @@ use client::{CallContext, Chunk, Client, Isolation, Start, Tail, TailOptions};
 use deployment::given_time;
 use memory::{Purpose, SubjectLimit, Turns};
 use model::record_batch::Record;
-use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
+use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
 use monitor::Monitor;
 use plugin::calendar::parse_millis;
 use std::sync::Arc;
@@ -156,7 +156,7 @@ impl Selected {
             return Positions::new();
         };
         let position = |index: &PartitionIndex| Some((*index, *cursor.positions.get(index)?));
-        self.offline.iter().filter_map(position).gather()
+        self.offline.iter().filter_map(position).collect()
     }
 }
 
@@ -323,7 +323,7 @@ impl<'a> Reader<'a> {
             From::Latest => self.locate(wanted, OffsetSpec::Latest).await?,
             From::Time(time) => self.locate(wanted, OffsetSpec::Time(*time)).await?,
             From::Offset(offset) => {
-                start.positions = wanted.iter().map(|index| (*index, *offset)).gather();
+                start.positions = wanted.iter().map(|index| (*index, *offset)).collect();
                 self.within_logs(selected, &start).await?
             }
             From::Cursor(cursor) => self.within_logs(selected, cursor).await?,
@@ -351,8 +351,8 @@ impl<'a> Reader<'a> {
             .iter()
             .filter_map(|(index, found)| Some((*index, found.as_ref()?.leader_epoch?)));
         Ok((
-            listed.iter().map(|(index, found)| (*index, offset(found))).gather(),
-            epochs.gather(),
+            listed.iter().map(|(index, found)| (*index, offset(found))).collect(),
+            epochs.collect(),
         ))
     }
 
@@ -365,7 +365,7 @@ impl<'a> Reader<'a> {
         wanted: &[PartitionIndex],
         spec: OffsetSpec,
     ) -> Result<BTreeMap<PartitionIndex, Option<ListedOffset>>, Error> {
-        let specs = wanted.iter().map(|index| (self.partition(*index), spec)).gather();
+        let specs = wanted.iter().map(|index| (self.partition(*index), spec)).collect();
         let listed = self.client().list_offsets(self.context, &specs, self.isolation).await;
         let mut offsets = BTreeMap::new();
         for (partition, found) in listed {
@@ -425,7 +425,7 @@ impl<'a> Reader<'a> {
             .positions
             .keys()
             .map(|index| (self.partition(*index), OffsetSpec::Earliest))
-            .gather();
+            .collect();
         for (partition, listed) in self
             .client()
             .list_available_offsets(self.context, &specs, self.isolation)
@@ -626,7 +626,7 @@ impl PageBuilder {
         };
         let partitions = cursor.positions.iter();
         PageBuilder {
-            partitions: partitions.map(|(index, next)| (*index, part(*next))).gather(),
+            partitions: partitions.map(|(index, next)| (*index, part(*next))).collect(),
             held_back: BTreeSet::new(),
             cursor,
             limit,
@@ -715,7 +715,7 @@ impl PageBuilder {
             (index, next)
         });
         let next = Cursor {
-            positions: positions.gather(),
+            positions: positions.collect(),
             ..self.cursor
         };
         RecordPage {

@@ -19,7 +19,7 @@ use client::Isolation;
 use client::admin::OffsetSpec;
 use memory::Turns;
 use model::record_batch::Record;
-use model::{Gather, Offset, PartitionIndex, Timestamp, TopicId};
+use model::{Offset, PartitionIndex, Timestamp, TopicId};
 use processors::coders::Coders;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
@@ -112,7 +112,7 @@ impl Search {
         });
         let selected = reader.select_online(self.partition, &from).await?;
         let offline_positions = match (&from, self.order) {
-            (From::Latest, Order::Newest) => selected.offline.iter().map(|index| (*index, Offset::MAX)).gather(),
+            (From::Latest, Order::Newest) => selected.offline.iter().map(|index| (*index, Offset::MAX)).collect(),
             (From::Earliest | From::Cursor(_), _) => selected.offline_positions(&from),
             // These need an offset from each leader.
             _ => reader
@@ -132,7 +132,7 @@ impl Search {
             (_, Order::Newest) => epochs.clear(),
             (From::Cursor(cursor), Order::Oldest) => {
                 reader.check_not_truncated(cursor, &epochs).await?;
-                epochs = cursor.epochs.clone().into_iter().chain(epochs).gather();
+                epochs = cursor.epochs.clone().into_iter().chain(epochs).collect();
             }
             _ => {}
         }
@@ -143,7 +143,7 @@ impl Search {
         let positions = match from {
             From::Earliest => starts.clone(),
             From::Latest => ends.clone(),
-            From::Offset(offset) => partitions.iter().map(|index| (*index, offset)).gather(),
+            From::Offset(offset) => partitions.iter().map(|index| (*index, offset)).collect(),
             From::Time(time) => reader.list(&partitions, OffsetSpec::Time(time)).await?,
             From::Cursor(cursor) => cursor.positions,
         };
@@ -163,7 +163,7 @@ impl Search {
             scans: scans.collect(),
             offline: selected.offline,
             offline_positions,
-            held_back: high_watermarks.into_keys().gather(),
+            held_back: high_watermarks.into_keys().collect(),
             epochs,
         };
         if remaining.offsets() == 0 {
@@ -277,7 +277,7 @@ impl Remaining {
         let positions = self.scans.iter().map(|it| (it.index(), it.position()));
         Cursor {
             all: self.is_whole_topic,
-            positions: positions.chain(self.offline_positions.clone()).gather(),
+            positions: positions.chain(self.offline_positions.clone()).collect(),
             epochs: self.epochs.clone(),
             topic: Some(TopicMark::of(self.topic_id)),
         }

@@ -10,7 +10,6 @@ mod coordinator_partition;
 pub mod epoch;
 pub mod error_code;
 mod fault;
-mod gather;
 pub mod ids;
 mod key_hash;
 mod number;
@@ -26,7 +25,6 @@ pub use coordinator_partition::coordinator_partition;
 pub use epoch::{ControllerEpoch, LeaderEpoch, ProducerEpoch};
 pub use error_code::ErrorCode;
 pub use fault::{Fault, FaultCode, Impact};
-pub use gather::Gather;
 pub use ids::{
     BrokerId, DirectoryId, GroupId, PartitionIndex, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
     Uuid,

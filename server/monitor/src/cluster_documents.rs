@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::admin::{self, BrokerLoad, BrokerState, ClusterState, Elected, Move, PartitionState};
-use model::{BrokerId, Fault, Gather, Impact, TopicName, TopicPartition};
+use model::{BrokerId, Fault, Impact, TopicName, TopicPartition};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -212,7 +212,7 @@ impl ClusterStatus {
             .iter()
             .flat_map(|quorum| &quorum.voters)
             .map(|voter| voter.id);
-        let ids: BTreeSet<BrokerId> = state.brokers.keys().copied().chain(voters).gather();
+        let ids: BTreeSet<BrokerId> = state.brokers.keys().copied().chain(voters).collect();
         let nodes = ids
             .into_iter()
             .map(|id| node(state, id, loads.get(&id).copied().unwrap_or_default()));

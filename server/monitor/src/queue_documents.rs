@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use client::admin::{ConfigResource, ConfigSource, OffsetSpec, ShareProgress};
 use client::{CallContext, Client, Error, Isolation};
-use model::{Gather, GroupId, Offset, TopicName};
+use model::{GroupId, Offset, TopicName};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -173,7 +173,7 @@ async fn count_records(client: &Client, context: &CallContext, topic: &str) -> O
             .partitions
             .iter()
             .map(|it| (topic.name.partition(it.index), spec))
-            .gather();
+            .collect();
         let mut listed = client
             .list_available_offsets(context, &specs, Isolation::ReadUncommitted)
             .await;

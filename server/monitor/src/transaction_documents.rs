@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use client::admin::{self, TransactionDescription, TransactionListing, TransactionStatus};
 use client::{CallContext, Client};
-use model::{Gather, Offset, ProducerId, Timestamp, TopicPartition};
+use model::{Offset, ProducerId, Timestamp, TopicPartition};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -98,7 +98,7 @@ impl TransactionSummary {
         let described = client.describe_listed_transactions(context, &open).await;
         let now = client::clock::now();
         let by_id: BTreeMap<&str, &TransactionDescription> =
-            described.iter().map(|it| (it.transactional_id.as_str(), it)).gather();
+            described.iter().map(|it| (it.transactional_id.as_str(), it)).collect();
         let summaries = listed.into_iter().map(|it| TransactionSummary {
             age_ms: by_id
                 .get(it.transactional_id.as_str())
@@ -212,7 +212,7 @@ impl PartitionProducers {
         let by_start: BTreeMap<Offset, OpenTransaction> = open
             .iter()
             .map(|it| (it.first_offset, OpenTransaction::from(it)))
-            .gather();
+            .collect();
         let producers = active.iter().map(|it| PartitionProducer {
             producer_id: it.id.get(),
             producer_epoch: it.epoch.get(),

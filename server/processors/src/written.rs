@@ -3,7 +3,7 @@
 use client::admin::OffsetSpec;
 use client::log_bounds::{Bounds, bounds};
 use client::{CallContext, Client, Isolation};
-use model::{Gather, TopicPartition};
+use model::TopicPartition;
 
 /// Like [`bounds`], up to the high watermarks.
 pub(crate) async fn written_bounds(
@@ -15,7 +15,7 @@ pub(crate) async fn written_bounds(
     let specs = partitions
         .iter()
         .map(|name| (name.clone(), OffsetSpec::Latest))
-        .gather();
+        .collect();
     let ends = client
         .list_available_offsets(context, &specs, Isolation::ReadUncommitted)
         .await;

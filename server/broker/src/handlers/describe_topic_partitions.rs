@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use metadata::image::{PartitionImage, TopicImage};
-use model::{BrokerId, ErrorCode, Gather, TopicName};
+use model::{BrokerId, ErrorCode, TopicName};
 use network::{Answer, RequestContext};
 use protocol::Text;
 use protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
@@ -44,9 +44,9 @@ pub(crate) fn handle(
             .iter()
             .map(|topic| Text::from(topic.name.as_str()))
             .filter(|name| is_visible(name))
-            .gather()
+            .collect()
     } else {
-        request.topics.iter().map(|topic| topic.name.clone()).gather()
+        request.topics.iter().map(|topic| topic.name.clone()).collect()
     };
     if let Some(cursor) = &request.cursor
         && (cursor.partition_index < 0 || !(request.topics.is_empty() || names.contains(&cursor.topic_name)))

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, ErrorCode, Gather, GroupId, LeaderEpoch, Offset, TopicPartition};
+use model::{BrokerId, ErrorCode, GroupId, LeaderEpoch, Offset, TopicPartition};
 use protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup as ConsumerGroup};
 use protocol::messages::delete_groups_request::DeleteGroupsRequest;
@@ -182,8 +182,8 @@ impl Client {
         committed: &BTreeMap<TopicPartition, CommittedOffset>,
     ) -> Result<BTreeSet<TopicPartition>, Error> {
         let assigned = group.members.iter().flat_map(|it| &it.assignment);
-        let mut found: BTreeSet<_> = committed.keys().chain(assigned).cloned().gather();
-        let topics: BTreeSet<_> = committed.keys().map(|it| &it.topic).gather();
+        let mut found: BTreeSet<_> = committed.keys().chain(assigned).cloned().collect();
+        let topics: BTreeSet<_> = committed.keys().map(|it| &it.topic).collect();
         let mut others = Vec::new();
         for name in topics.into_iter().filter(|_| group.awaits_assignment()) {
             match self.describe_topic(context, name).await {
@@ -193,7 +193,7 @@ impl Client {
         }
         others.retain(|it| !found.contains(it));
         let bounds = |spec| {
-            let specs: BTreeMap<_, _> = others.iter().map(|it| (it.clone(), spec)).gather();
+            let specs: BTreeMap<_, _> = others.iter().map(|it| (it.clone(), spec)).collect();
             async move {
                 self.list_available_offsets(context, &specs, Isolation::ReadUncommitted)
                     .await
@@ -493,5 +493,5 @@ fn consumer_assignment(assignment: &Assignment) -> BTreeSet<TopicPartition> {
     let topics = assignment.topic_partitions.iter();
     topics
         .flat_map(|it| partitions_from(&it.topic_name, &it.partitions))
-        .gather()
+        .collect()
 }

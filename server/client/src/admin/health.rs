@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BrokerId, Fault, FaultCode, Gather, TopicPartition};
+use model::{BrokerId, Fault, FaultCode, TopicPartition};
 
 use super::open_transactions::{OpenTransaction, TransactionStatus};
 use super::state::{BrokerState, ClusterState, NodeSettings, PartitionState, Quorum, QuorumMember, except};
@@ -190,7 +190,7 @@ impl ClusterState {
             return None;
         }
         found.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
-        let held: BTreeSet<TopicPartition> = found.iter().map(|(_, it)| it.partition.clone()).gather();
+        let held: BTreeSet<TopicPartition> = found.iter().map(|(_, it)| it.partition.clone()).collect();
         let mut partitions: Vec<TopicPartition> = held.into_iter().collect();
         sort_for_reports(&mut partitions);
         let mut detail = match partitions.len() {

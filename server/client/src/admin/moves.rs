@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{BrokerId, ErrorCode, Gather, TopicPartition};
+use model::{BrokerId, ErrorCode, TopicPartition};
 use protocol::Response;
 use protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -131,7 +131,7 @@ impl Client {
         moves: &[Move],
         report: impl Fn(usize),
     ) -> Result<(), Error> {
-        let awaited: BTreeSet<&TopicPartition> = moves.iter().map(|it| &it.partition).gather();
+        let awaited: BTreeSet<&TopicPartition> = moves.iter().map(|it| &it.partition).collect();
         let mut reported = 0;
         loop {
             let running = self.list_moves(context).await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{BrokerId, ErrorCode, Gather, LeaderEpoch, Offset, Timestamp, TopicPartition};
+use model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
@@ -290,7 +290,7 @@ pub(super) async fn probe_offsets(
         let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
         rows.filter_map(|row| partition_from(&topic.name, row.partition_index).zip(Offset::from_wire(row.offset)))
     });
-    found.gather()
+    found.collect()
 }
 
 fn request(specs: &[(TopicPartition, OffsetSpec)], isolation: Isolation) -> ListOffsetsRequest {

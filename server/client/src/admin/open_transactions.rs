@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BrokerId, ErrorCode, Gather, Offset, ProducerId, Timestamp, TopicPartition};
+use model::{BrokerId, ErrorCode, Offset, ProducerId, Timestamp, TopicPartition};
 use protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
@@ -101,7 +101,7 @@ impl Client {
         let specs: BTreeMap<_, _> = high_watermarks
             .keys()
             .map(|it| (it.clone(), OffsetSpec::Latest))
-            .gather();
+            .collect();
         let listed = self
             .list_available_offsets(context, &specs, Isolation::ReadCommitted)
             .await;
@@ -243,7 +243,7 @@ impl Client {
             .await
             .ok()?;
         let described = self.describe_listed_transactions(&context, &list.transactions).await;
-        let described: BTreeMap<_, _> = described.into_iter().map(|it| (it.producer_id, it)).gather();
+        let described: BTreeMap<_, _> = described.into_iter().map(|it| (it.producer_id, it)).collect();
         Some(Owners {
             is_complete: list.is_complete && described.len() == list.transactions.len(),
             described,
@@ -423,7 +423,7 @@ fn without_coordinator(transactions: &[OpenTransaction]) -> Vec<TopicPartition> 
     let doubtful = transactions
         .iter()
         .filter(|it| !matches!(it.status, TransactionStatus::Coordinated { .. }));
-    let partitions: BTreeSet<TopicPartition> = doubtful.map(|it| it.partition.clone()).gather();
+    let partitions: BTreeSet<TopicPartition> = doubtful.map(|it| it.partition.clone()).collect();
     partitions.into_iter().collect()
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, ErrorCode, Gather, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, TopicName, TopicPartition};
 
 use super::state::{ClusterState, PartitionState, Selection, except, refusal};
 use crate::Error;
@@ -62,7 +62,7 @@ impl ClusterState {
         let factor = match destination {
             Destination::ReplicationFactor(factor) => *factor,
             Destination::Replicas(replicas) => {
-                let distinct: BTreeSet<&BrokerId> = replicas.iter().gather();
+                let distinct: BTreeSet<&BrokerId> = replicas.iter().collect();
                 let reason = match replicas.iter().find(|id| !self.brokers.contains_key(id)) {
                     Some(id) => format!("broker {id} is not registered"),
                     None if distinct.len() != replicas.len().max(1) => {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{BrokerId, Gather, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use network::{CallError, Peer};
 use protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -143,10 +143,10 @@ pub(super) fn values_from(response: Response) -> BTreeMap<String, Values> {
             .filter_map(|it| Some((it.name.to_string(), it.value.as_deref()?.trim().to_owned())));
         (
             row.resource_name.to_string(),
-            values.filter(|(_, value)| !value.is_empty()).gather(),
+            values.filter(|(_, value)| !value.is_empty()).collect(),
         )
     });
-    rows.gather()
+    rows.collect()
 }
 
 pub(super) fn node_from(row: &DescribeClusterBroker) -> Option<Node> {

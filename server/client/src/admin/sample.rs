@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use model::{BrokerId, Gather, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
+use model::{BrokerId, GroupId, LeaderEpoch, Offset, TopicName, TopicPartition};
 use protocol::Response;
 use protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use protocol::messages::describe_groups_request::DescribeGroupsRequest;
@@ -238,7 +238,7 @@ async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartiti
     let report = report(&mut session).await;
     let mut part = ClusterSample {
         has_older_release: report.as_ref().is_some_and(|(_, has_faults)| !has_faults),
-        reports: report.map(|(it, _)| (id, it)).into_iter().gather(),
+        reports: report.map(|(it, _)| (id, it)).into_iter().collect(),
         starts: probe_offsets(&mut session, &led, OffsetSpec::Earliest, Isolation::ReadUncommitted).await,
         ends: probe_offsets(&mut session, &led, OffsetSpec::Latest, Isolation::ReadUncommitted).await,
         ..ClusterSample::default()
@@ -375,7 +375,7 @@ async fn descriptions(session: &mut Session, listed: &[ListedGroup]) -> BTreeMap
         let rows = response.groups.iter().filter(|row| row.error_code == 0);
         found.extend(rows.filter_map(|row| Some(consumer_group(&GroupId::new(&row.group_id)?, row))));
     }
-    found.into_iter().map(|it| (it.id.clone(), it)).gather()
+    found.into_iter().map(|it| (it.id.clone(), it)).collect()
 }
 
 fn is_classic(group: &ListedGroup) -> bool {

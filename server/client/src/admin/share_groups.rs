@@ -1,6 +1,6 @@
 //! The members of share groups (KIP-932) and their progress.
 
-use model::{Gather, GroupId, Offset, TopicPartition};
+use model::{GroupId, Offset, TopicPartition};
 use protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
@@ -53,7 +53,7 @@ impl Client {
                 client_host: member.client_host.to_string(),
                 assignment: topics
                     .flat_map(|it| partitions_from(&it.topic_name, &it.partitions))
-                    .gather(),
+                    .collect(),
             }
         });
         Ok(GroupDescription {

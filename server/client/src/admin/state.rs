@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{
-    BrokerId, DirectoryId, ErrorCode, Fault, Gather, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition,
-};
+use model::{BrokerId, DirectoryId, ErrorCode, Fault, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::open_transactions::OpenTransaction;
 use crate::{Error, Node};
@@ -188,7 +186,7 @@ impl ClusterState {
         let entries = self.settings.values().flat_map(|it| &it.voters);
         entries
             .filter_map(|entry| BrokerId::from_wire(entry.split_once('@')?.0.parse().ok()?))
-            .gather()
+            .collect()
     }
 
     /// Whether the broker is unfenced and answered.
@@ -226,7 +224,11 @@ impl ClusterState {
             )
         };
         if partitions.is_empty() {
-            let all: BTreeMap<_, _> = self.partitions.iter().filter(|(name, _)| name.topic == *topic).gather();
+            let all: BTreeMap<_, _> = self
+                .partitions
+                .iter()
+                .filter(|(name, _)| name.topic == *topic)
+                .collect();
             return if all.is_empty() {
                 Err(unknown(format!("topic {topic}")))
             } else {

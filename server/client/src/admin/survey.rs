@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use model::{BrokerId, ErrorCode, Fault, FaultCode, Gather, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, ErrorCode, Fault, FaultCode, LeaderEpoch, PartitionIndex, TopicName, TopicPartition};
 use protocol::Response;
 use protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use protocol::messages::describe_log_dirs_response::DescribeLogDirsResponse;
@@ -173,7 +173,7 @@ impl Client {
         });
         Ok(ClusterState {
             id: response.cluster_id.to_string(),
-            brokers: brokers.gather(),
+            brokers: brokers.collect(),
             named_controller: BrokerId::from_wire(response.controller_id),
             ..ClusterState::default()
         })
@@ -262,7 +262,7 @@ impl Client {
             }
         }
         let settings = asked.join_all().await;
-        (access, quorum, settings.into_iter().flatten().gather())
+        (access, quorum, settings.into_iter().flatten().collect())
     }
 
     async fn node_settings(&self, context: &CallContext, route: &Route, id: BrokerId) -> Option<NodeSettings> {
@@ -351,7 +351,7 @@ fn topics_where(state: &ClusterState, concerned: fn(&PartitionState) -> bool) ->
         .iter()
         .filter(|(_, it)| concerned(it))
         .map(|(name, _)| name.topic.clone())
-        .gather()
+        .collect()
 }
 
 fn add_moves(state: &mut ClusterState, moves: Vec<Move>) {

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{BrokerId, Gather, TopicName};
+use model::{BrokerId, TopicName};
 
 use super::configs::{CONFIG_TEXT_BYTES_MAX, ConfigChange, ConfigResource};
 use super::plan::Move;
@@ -53,14 +53,14 @@ impl Client {
     /// An error from the controller or from [`Client::call`].
     pub async fn clear_throttles(&self, context: &CallContext, moves: Option<&[Move]>) -> Result<(), Error> {
         let state = self.planning_state(context).await?;
-        let topics: BTreeSet<TopicName> = state.partitions.keys().map(|name| name.topic.clone()).gather();
+        let topics: BTreeSet<TopicName> = state.partitions.keys().map(|name| name.topic.clone()).collect();
         let request = values_request(topics.iter().cloned().map(ConfigResource::Topic), &THROTTLED_REPLICAS);
         let mut throttled = self
             .administer(context, Target::AnyBroker, request, |it| Ok(values_from(it)))
             .await?;
         throttled.retain(|_, values| !values.is_empty());
         let mut done = moves.map_or(topics, |moves| {
-            moves.iter().map(|it| it.partition.topic.clone()).gather()
+            moves.iter().map(|it| it.partition.topic.clone()).collect()
         });
         for (name, _) in state.partitions.iter().filter(|(_, partition)| partition.is_moving()) {
             done.remove(&name.topic);
@@ -101,11 +101,11 @@ fn unset(keys: [&str; 2]) -> [ConfigChange; 2] {
 /// The sending and the receiving replicas of each topic in `moves`, including those of its earlier moves. A list
 /// that is too long for a configuration value becomes `*`.
 fn throttled_replicas(state: &ClusterState, moves: &[Move]) -> BTreeMap<TopicName, [String; 2]> {
-    let planned: BTreeMap<_, _> = moves.iter().map(|it| (&it.partition, &it.to)).gather();
+    let planned: BTreeMap<_, _> = moves.iter().map(|it| (&it.partition, &it.to)).collect();
     let mut lists: BTreeMap<&TopicName, [Vec<String>; 2]> = moves
         .iter()
         .map(|it| (&it.partition.topic, Default::default()))
-        .gather();
+        .collect();
     for (name, partition) in &state.partitions {
         if let Some([leaders, followers]) = lists.get_mut(&name.topic)
             && (partition.is_moving() || planned.contains_key(name))
@@ -124,7 +124,7 @@ fn throttled_replicas(state: &ClusterState, moves: &[Move]) -> BTreeMap<TopicNam
     lists
         .into_iter()
         .map(|(topic, sides)| (topic.clone(), sides.map(text)))
-        .gather()
+        .collect()
 }
 
 #[cfg(test)]

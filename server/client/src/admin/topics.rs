@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{BrokerId, ErrorCode, Gather, PartitionIndex, TopicId, TopicName};
+use model::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName};
 use protocol::ApiKey;
 use protocol::Text;
 use protocol::messages::create_partitions_request::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -389,6 +389,6 @@ fn created(row: &CreatableTopicResult, name: TopicName) -> CreatedTopic {
         id: row.topic_id,
         partitions: u32::try_from(row.num_partitions).ok(),
         replication_factor: u16::try_from(row.replication_factor).ok(),
-        configs: configs.gather(),
+        configs: configs.collect(),
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{
-    BrokerId, ErrorCode, Gather, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, TopicName, TopicPartition,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp, TopicName, TopicPartition,
 };
 use protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use protocol::messages::describe_transactions_response::TransactionState;
@@ -363,7 +363,7 @@ fn description_from(row: &TransactionState) -> Result<TransactionDescription, Er
         state: row.transaction_state.to_string(),
         timeout: Duration::from_millis(u64::try_from(row.transaction_timeout_ms).unwrap_or(0)),
         started_at: Timestamp::from_wire(row.transaction_start_time_ms),
-        partitions: partitions.gather(),
+        partitions: partitions.collect(),
         coordinator: None,
     })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Gather, PartitionIndex, TopicName, TopicPartition};
+use model::{PartitionIndex, TopicName, TopicPartition};
 
 /// A partition assignment strategy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,7 +57,7 @@ impl Assignor {
         let mut assignment: Assignment = members
             .iter()
             .map(|member| (member.member_id.clone(), BTreeSet::new()))
-            .gather();
+            .collect();
         match self {
             Assignor::Range => assign_ranges(&members, partitions, &mut assignment),
             Assignor::RoundRobin => assign_in_turn(&members, partitions, &mut assignment),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::{ErrorCode, Gather, GroupId, TopicName, TopicPartition};
+use model::{ErrorCode, GroupId, TopicName, TopicPartition};
 use protocol::messages::heartbeat_request::HeartbeatRequest;
 use protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use protocol::messages::join_group_response::JoinGroupResponse;
@@ -250,7 +250,7 @@ async fn partition_counts(
     members: &[Subscription],
 ) -> Result<BTreeMap<TopicName, i32>, Error> {
     let mut counts = BTreeMap::new();
-    let wanted: BTreeSet<&TopicName> = members.iter().flat_map(|member| &member.topics).gather();
+    let wanted: BTreeSet<&TopicName> = members.iter().flat_map(|member| &member.topics).collect();
     for name in wanted {
         let count = match client.describe_topic(context, name).await {
             Ok(topic) => i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use model::{Gather, TopicName, TopicPartition};
+use model::{TopicName, TopicPartition};
 use protocol::messages::consumer_protocol_assignment::{self, ConsumerProtocolAssignment};
 use protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 use protocol::{EncodeError, Message, Reader, Text, Writer};
@@ -30,7 +30,7 @@ pub(super) fn subscribed_topics(bytes: &Bytes) -> Option<BTreeSet<TopicName>> {
             .topics
             .iter()
             .filter_map(|name| TopicName::new(name).ok())
-            .gather(),
+            .collect(),
     )
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn assigned_partitions(bytes: &Bytes) -> Option<BTreeSet<TopicPartiti
     Some(
         topics
             .flat_map(|it| partitions_from(&it.topic, &it.partitions))
-            .gather(),
+            .collect(),
     )
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::record_batch::{Batch, BatchBuilder, BatchError, BatchHeader, BatchOptions, BatchProducer, Compression};
-use model::{ErrorCode, Gather, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName};
+use model::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName};
 use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
@@ -702,7 +702,7 @@ fn refused(error: Error, row: &PartitionProduceResponse) -> Failure {
             let message = record.batch_index_error_message.as_deref().map(Arc::from);
             Some((usize::try_from(record.batch_index).ok()?, message))
         });
-        failure.records = to_blame.gather();
+        failure.records = to_blame.collect();
     }
     failure
 }

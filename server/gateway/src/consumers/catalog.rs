@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::{CallContext, Client, Error};
-use model::{Gather, TopicName};
+use model::TopicName;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ impl Catalog {
             let now = Instant::now();
             let topics = client.list_topics(&CallContext::node()).await?.into_iter();
             let current = topics.map(|topic| (topic.name, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)));
-            let current = Arc::new(current.gather());
+            let current = Arc::new(current.collect());
             if *counts != current {
                 *counts = current;
             }

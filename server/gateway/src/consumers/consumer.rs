@@ -11,7 +11,7 @@ use client::admin::OffsetSpec;
 use client::group_member::{Commit, Membership};
 use client::{CallContext, Client, Start};
 use memory::Turns;
-use model::{ErrorCode, Gather, TopicName, TopicPartition};
+use model::{ErrorCode, TopicName, TopicPartition};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -260,7 +260,7 @@ impl Consumer {
         let moved: BTreeSet<TopicPartition> = self.view(|state| {
             let has_moved =
                 |it: &&TopicPartition| state.source.subscribes_to(&it.topic) && !state.progress.is_assigned(it);
-            offsets.keys().filter(has_moved).cloned().gather()
+            offsets.keys().filter(has_moved).cloned().collect()
         });
         if !moved.is_empty() {
             let stored = self
@@ -339,7 +339,7 @@ impl Consumer {
         }
         let _turn = self.offsets_turn.lock().await;
         let (lacking, membership) = self.view(|state| (state.progress.without_position(), state.membership.clone()));
-        let specs = lacking.into_iter().map(|partition| (partition, spec)).gather();
+        let specs = lacking.into_iter().map(|partition| (partition, spec)).collect();
         let listed = self
             .client
             .list_available_offsets(&self.context, &specs, self.settings.isolation)

@@ -10,7 +10,7 @@ use std::time::Duration;
 use client::admin::CommittedOffset;
 use client::group_member::{Membership, StaticMember};
 use client::{Error, GroupMemberOptions};
-use model::{ErrorCode, Gather, TopicName, TopicPartition};
+use model::{ErrorCode, TopicName, TopicPartition};
 use security::Operation;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -193,11 +193,11 @@ impl Driver<'_> {
         };
         let epochs = committed.iter();
         let epochs = epochs.filter_map(|(partition, it)| Some((partition.clone(), it.leader_epoch?)));
-        let epochs = epochs.gather();
+        let epochs = epochs.collect();
         let committed = committed
             .into_iter()
             .map(|(partition, it)| (partition, it.offset))
-            .gather();
+            .collect();
         self.consumer.update(|state| {
             state.progress.assign(partitions, &committed);
             state.progress.note_committed_epochs(&epochs);
@@ -293,7 +293,7 @@ impl Driver<'_> {
                     .authorizer()
                     .allows(&context, Operation::Describe, security::Resource::Topic(it.as_str()))
         };
-        let select = move || counts.keys().filter(is_wanted).cloned().gather();
+        let select = move || counts.keys().filter(is_wanted).cloned().collect();
         tokio::task::spawn_blocking(select).await.unwrap_or_default()
     }
 }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Gather, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
+use model::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
 /// The next offset to read in each partition.
 pub(super) type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -67,7 +67,7 @@ impl Progress {
                 kept.copied().unwrap_or(Marks::at(committed, committed)),
             )
         });
-        self.partitions = partitions.gather();
+        self.partitions = partitions.collect();
         let topics = self.topics();
         self.topic_ids.retain(|topic, _| topics.contains(topic));
     }
@@ -91,7 +91,7 @@ impl Progress {
     }
 
     pub(super) fn topics(&self) -> BTreeSet<TopicName> {
-        self.assigned().map(|partition| partition.topic.clone()).gather()
+        self.assigned().map(|partition| partition.topic.clone()).collect()
     }
 
     pub(super) fn assigned(&self) -> impl Iterator<Item = &TopicPartition> {
@@ -152,7 +152,7 @@ impl Progress {
             .filter(|(partition, offset)| self.has_sent(partition, **offset));
         reached
             .filter_map(|(partition, _)| Some((partition.clone(), self.partitions.get(partition)?.epoch?)))
-            .gather()
+            .collect()
     }
 
     pub(super) fn note_epochs(&mut self, epochs: &Epochs) {
@@ -260,7 +260,7 @@ impl Progress {
         let partitions = self.partitions.iter();
         partitions
             .filter_map(|(partition, marks)| Some((partition.clone(), mark(marks)?)))
-            .gather()
+            .collect()
     }
 
     fn apply(&mut self, offsets: &Offsets, change: impl Fn(&mut Marks, Option<Offset>)) {

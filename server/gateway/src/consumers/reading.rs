@@ -10,7 +10,7 @@ use client::admin::OffsetSpec;
 use client::{FetchLimits, Fetched, Start, TailOptions};
 use memory::Purpose;
 use model::record_batch::Record;
-use model::{ErrorCode, Gather, LeaderEpoch, Offset, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::consumer::{Consumer, State};
@@ -272,7 +272,7 @@ impl Consumer {
         let specs = positions
             .keys()
             .map(|partition| (partition.clone(), OffsetSpec::Latest))
-            .gather();
+            .collect();
         let mut ends = self
             .client
             .list_available_offsets(&self.context, &specs, self.settings.isolation)

@@ -10,7 +10,7 @@ use axum::extract::State;
 use client::admin::OffsetSpec;
 use client::log_bounds::{bounds, offsets, partitions_of};
 use client::{CallContext, Client, Isolation};
-use model::{ErrorCode, Gather, GroupId, Offset, PartitionIndex, Timestamp, TopicPartition};
+use model::{ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use monitor::lookups::records_at;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -290,7 +290,7 @@ async fn plan(
         _ => BTreeMap::new(),
     };
     // An offset behind an open transaction is valid, although not all readers can get there yet.
-    let specs: BTreeMap<_, _> = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).gather();
+    let specs: BTreeMap<_, _> = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).collect();
     let mut high_watermarks = BTreeMap::new();
     for (name, found) in client
         .list_available_offsets(context, &specs, Isolation::ReadUncommitted)
@@ -383,7 +383,7 @@ async fn apply(client: &Client, context: &CallContext, id: &GroupId, changes: &C
     let offsets = changes
         .iter()
         .map(|(name, it)| (name.clone(), Offset::new(it.new)))
-        .gather();
+        .collect();
     let outcomes = client.alter_group_offsets(context, id, &offsets).await?;
     match outcomes.into_values().find_map(Result::err) {
         Some(error) if error.code() == ErrorCode::UnknownMemberId => Err(has_members(id)),

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use client::Isolation;
 use client::admin::{GroupDescription, GroupKind, OffsetSpec};
-use model::{Gather, TopicName, TopicPartition};
+use model::{TopicName, TopicPartition};
 use monitor::transaction_documents::OpenTransaction;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -148,14 +148,14 @@ pub(crate) async fn describe(
         .iter()
         .map(|partition| (partition.clone(), OffsetSpec::Latest));
     let ends = client
-        .list_available_offsets(&context, &specs.gather(), Isolation::ReadUncommitted)
+        .list_available_offsets(&context, &specs.collect(), Isolation::ReadUncommitted)
         .await;
     let ends: BTreeMap<_, _> = ends
         .into_iter()
         .filter_map(|(name, end)| Some((name, end.ok()??.offset)))
-        .gather();
+        .collect();
     let end_of = |partition: &TopicPartition| ends.get(partition).copied();
-    let mut positions: BTreeMap<_, _> = committed.iter().map(|(name, it)| (name.clone(), it.offset)).gather();
+    let mut positions: BTreeMap<_, _> = committed.iter().map(|(name, it)| (name.clone(), it.offset)).collect();
     gateway.monitor.skip_deleted_markers(&id, &mut positions).await;
     let mut unread = Vec::new();
     for (partition, position) in &positions {
@@ -215,7 +215,7 @@ pub(super) fn readers(group: &GroupDescription) -> BTreeMap<&TopicPartition, &st
                 .iter()
                 .map(|partition| (partition, member.id.as_str()))
         })
-        .gather()
+        .collect()
 }
 
 pub(super) fn members(group: &GroupDescription) -> Vec<Member> {

@@ -12,7 +12,7 @@ use deployment::Deployment;
 use deployment::running::{self, TaskPhase, TaskStatus};
 use deployment::stage::Stage;
 use deployment::tally::RecordCounts;
-use model::{Fault, FaultCode, Gather, Impact, Offset};
+use model::{Fault, FaultCode, Impact, Offset};
 use monitor::transaction_documents::OpenTransaction;
 use serde::Serialize;
 use tokio::time::timeout;
@@ -312,7 +312,7 @@ pub(super) async fn awaited_transaction(
             }
         }
     }
-    let partitions = positions.keys().cloned().gather();
+    let partitions = positions.keys().cloned().collect();
     let lookup = gateway.client.open_transactions(context, &partitions);
     let open = timeout(TRANSACTION_LOOKUP_WAIT_MAX, lookup).await.ok()?;
     open.transactions.iter().find_map(|found| {

@@ -23,7 +23,7 @@ use client::{CallContext, Chunk, Isolation, Tail};
 use futures_util::stream::{StreamExt, try_unfold};
 use memory::Purpose;
 use model::record_batch::Record;
-use model::{Gather, Offset, PartitionIndex, TopicId, TopicName};
+use model::{Offset, PartitionIndex, TopicId, TopicName};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -281,7 +281,7 @@ impl Stream {
         self.errors_due = None;
         self.next_ping = Instant::now() + PING_AFTER;
         let ends = self.ends.iter().map(|(index, end)| (index.get(), end.get()));
-        let tail = ends.gather();
+        let tail = ends.collect();
         let ping = Ping {
             tail: &tail,
             filter_errors: Some(self.tally.errors).filter(|count| *count > 0),

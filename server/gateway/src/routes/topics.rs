@@ -11,7 +11,7 @@ use client::{CallContext, Client, Isolation, Topic};
 use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use deployment::report::TASKS_TOPIC;
 use deployment::write_rules::VALIDATORS_TOPIC;
-use model::{Gather, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{Offset, PartitionIndex, TopicName, TopicPartition};
 use security::Operation;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -291,14 +291,14 @@ async fn bounds(
     let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
     let specs = led
         .map(|partition| (topic.name.partition(partition.index), spec))
-        .gather();
+        .collect();
     let listed = client
         .list_available_offsets(context, &specs, Isolation::ReadUncommitted)
         .await;
     let found = listed
         .into_iter()
         .filter_map(|(partition, found)| Some((partition, found.ok().flatten()?.offset)));
-    found.gather()
+    found.collect()
 }
 
 /// Delete a topic with all its records

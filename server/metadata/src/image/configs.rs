@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use config::{BrokerConfigs, Configs};
-use model::{Gather, TopicName};
+use model::TopicName;
 use protocol::Text;
 use protocol::internal_records::metadata::{ConfigRecord, MetadataRecord};
 
@@ -150,5 +150,5 @@ pub fn texts(values: &BTreeMap<Text, Text>) -> Configs {
     values
         .iter()
         .map(|(name, value)| (name.to_string(), value.to_string()))
-        .gather()
+        .collect()
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::CaughtUp;
 use client::admin::{ClusterSample, Commit, GroupDescription, GroupSample};
-use model::{Gather, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -173,9 +173,9 @@ impl Groups {
             let past_markers = group.current.positions.iter().filter(|it| it.has_deleted_markers);
             group.deleted_markers = past_markers
                 .map(|it| (it.partition.to_string(), (it.committed, it.next)))
-                .gather();
+                .collect();
             let beyond_end = group.current.positions.iter().filter(|it| it.is_beyond_end);
-            group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).gather();
+            group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).collect();
             if group.current.members() > 0 || read > Some(0) {
                 group.active_at = Some(tick.now);
             }
@@ -229,7 +229,7 @@ impl Group {
         let Some(before) = &self.current.description else {
             return;
         };
-        let present: BTreeSet<&str> = after.members.iter().map(|it| it.id.as_str()).gather();
+        let present: BTreeSet<&str> = after.members.iter().map(|it| it.id.as_str()).collect();
         let cut = |text: &str| text[..text.floor_char_boundary(DEPARTED_NAME_BYTES_MAX)].to_owned();
         for member in before.members.iter().filter(|it| !present.contains(it.id.as_str())) {
             self.departed.truncate(DEPARTED_MAX - 1);
@@ -466,7 +466,7 @@ impl GroupFigures {
     fn list_topics(&mut self, found: &GroupSample, topics: &mut Topics) {
         let assigned = found.description.members.iter().flat_map(|it| &it.assignment);
         let partitions = found.committed.iter().map(|(partition, _)| partition).chain(assigned);
-        let names: BTreeSet<&TopicName> = partitions.map(|it| &it.topic).gather();
+        let names: BTreeSet<&TopicName> = partitions.map(|it| &it.topic).collect();
         self.topics = names.into_iter().cloned().collect();
         for name in &self.topics {
             if let Some(topic) = topics.by_name.get_mut(name.as_str()) {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use client::admin::{ClusterSample, PartitionState, Retention};
-use model::{BrokerId, Gather, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use super::markers::Markers;
@@ -102,7 +102,7 @@ impl Topics {
             topic.observe(name, sample, &self.markers, tick);
             (name.to_string(), topic)
         });
-        self.by_name = topics.gather();
+        self.by_name = topics.collect();
     }
 
     pub(super) fn record(&mut self, tick: Tick) {

@@ -11,7 +11,7 @@ use client::log_bounds::partitions_of;
 use client::{FetchLimits, Isolation, Start};
 use deployment::records::From;
 use deployment::{Deployment, ProcessorName};
-use model::{Gather, TopicPartition};
+use model::TopicPartition;
 use tokio::time::{sleep, timeout};
 
 use super::{Writer, topics};
@@ -36,7 +36,7 @@ pub(crate) async fn first_offsets(
         let mut partitions = topic.as_ref().map(partitions_of).unwrap_or_default();
         partitions.sort();
         partitions.truncate(STORED_OFFSETS_MAX);
-        let specs: BTreeMap<_, _> = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).gather();
+        let specs: BTreeMap<_, _> = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).collect();
         let client = &writer.plugins.client;
         let listed = client
             .list_available_offsets(writer.context, &specs, Isolation::ReadCommitted)

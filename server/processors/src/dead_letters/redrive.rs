@@ -22,7 +22,7 @@ use client::{CallContext, Client, ProduceRecord};
 use deployment::ProcessorName;
 use deployment::dead_letter::{Offsets, RedriveProgress, RedriveTarget, UnconfirmedRedrive};
 use deployment::running::Deployed;
-use model::{ErrorCode, Gather, TopicName, TopicPartition};
+use model::{ErrorCode, TopicName, TopicPartition};
 
 use super::backlog::{Backlog, Scan};
 use super::letter::{Letter, copied_offset};
@@ -185,7 +185,7 @@ impl<'a> Redrive<'a> {
             return Ok(self.outcome);
         }
         if !self.copies.is_empty() {
-            let written: BTreeSet<_> = self.copies.iter().filter_map(|it| it.partition).gather();
+            let written: BTreeSet<_> = self.copies.iter().filter_map(|it| it.partition).collect();
             self.input.retain(|name, _| written.contains(&name.partition));
             self.intent.attempts.truncate(ATTEMPTS_MAX - 1);
             self.intent.attempts.push(ends(&self.input));
@@ -335,5 +335,5 @@ fn ends(bounds: &Bounds) -> Offsets {
     bounds
         .iter()
         .map(|(name, offsets)| (name.partition.get(), offsets.end))
-        .gather()
+        .collect()
 }

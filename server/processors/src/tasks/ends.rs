@@ -9,7 +9,7 @@ use std::time::Duration;
 use client::admin::OffsetSpec;
 use client::{CallContext, Client, Isolation};
 use deployment::placement::Placement;
-use model::{Gather, PartitionIndex, TopicName, TopicPartition};
+use model::{PartitionIndex, TopicName, TopicPartition};
 use streams::TopicEnds;
 
 use super::board::TaskEntry;
@@ -52,7 +52,7 @@ pub(crate) async fn high_watermarks(client: &Client, placement: &dyn Placement, 
 pub(super) async fn refresh_ends(parts: &TaskParts, tasks: &[Arc<TaskEntry>]) {
     let before = Vec::from_iter(tasks.iter().map(|task| task.ends()));
     let inputs = tasks.iter().flat_map(|task| &task.inputs);
-    let specs: BTreeMap<_, _> = inputs.map(|it| (it.clone(), OffsetSpec::Latest)).gather();
+    let specs: BTreeMap<_, _> = inputs.map(|it| (it.clone(), OffsetSpec::Latest)).collect();
     if specs.is_empty() {
         return;
     }

@@ -12,7 +12,7 @@ use deployment::running::{Deployed, TaskPhase};
 use deployment::{Deployment, ProcessorName};
 use memory::Purpose;
 use model::causes::describe;
-use model::{Gather, LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
+use model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
 use registry::{Inquirer, NodeCatalog};
 use streams::Limits;
 use tokio::sync::{Semaphore, watch};
@@ -243,7 +243,7 @@ impl Supervision {
         let names: BTreeMap<_, _> = processors
             .iter()
             .map(|processor| (&processor.deployed.name, &processor.deployed.deployment))
-            .gather();
+            .collect();
         let mut gone = Vec::new();
         for (key, run) in &mut self.runs {
             if wanted.contains_key(key) {

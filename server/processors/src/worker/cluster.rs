@@ -15,7 +15,7 @@ use deployment::placement::Placement;
 use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use deployment::report::TASKS_TOPIC;
 use model::causes::describe;
-use model::{BrokerId, ErrorCode, Gather, TopicName};
+use model::{BrokerId, ErrorCode, TopicName};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
@@ -270,7 +270,7 @@ async fn create(client: &Client, name: TopicName, settings: Settings) -> Result<
         configs: settings
             .iter()
             .map(|(key, value)| (key.to_string(), value.to_string()))
-            .gather(),
+            .collect(),
         ..NewTopic::named(name)
     };
     match topic_limits::create(client, &context, &topic).await {

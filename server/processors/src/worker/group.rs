@@ -14,7 +14,7 @@ use deployment::assignment::{Assignment, TaskCounts, WorkerIdentity};
 use deployment::placement::Placement;
 use deployment::records::{decode_value, encode_value};
 use model::causes::describe;
-use model::{ErrorCode, Gather, GroupId, LeaderEpoch};
+use model::{ErrorCode, GroupId, LeaderEpoch};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
@@ -192,7 +192,7 @@ impl Group {
             let input = layout.topic(it.deployed.deployment.input.as_str())?;
             Some((it.deployed.name.to_string(), input.partitions))
         });
-        Some(counts.gather())
+        Some(counts.collect())
     }
 
     fn reported_epoch(&self) -> Option<LeaderEpoch> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::State;
-use model::{BrokerId, Gather, TopicName};
+use model::{BrokerId, TopicName};
 use monitor::stats::Stats;
 use monitor::stats::groups::{DepartedMember, Group, GroupFigures, LagRange, LagTrend};
 use monitor::stats::series::{COARSE, HistoryRange, Points, TimeAxis};
@@ -279,7 +279,7 @@ fn partitions(stats: &Stats, group: &GroupFigures) -> Vec<PartitionLag> {
         .keys()
         .copied()
         .chain(group.uncommitted.iter().map(|(name, _)| name));
-    let mut positions: BTreeMap<_, _> = names.map(|name| (name, None)).gather();
+    let mut positions: BTreeMap<_, _> = names.map(|name| (name, None)).collect();
     positions.extend(group.positions.iter().map(|it| (&it.partition, Some(it))));
     let rows = positions.into_iter().map(|(name, position)| {
         let log = stats.topics.partition(name);

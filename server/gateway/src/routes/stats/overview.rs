@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::State;
-use model::Gather;
 use monitor::stats::Stats;
 use monitor::stats::brokers::{Broker, Condition};
 use monitor::stats::events::{ClusterEvent, EventCode, SubjectKind};
@@ -142,7 +141,7 @@ pub(crate) async fn overview(State(gateway): State<Gateway>) -> Result<Json<Over
         let lasting = faults
             .iter()
             .filter(|it| it.subject.kind == kind && it.severity != Severity::Recovering);
-        lasting.map(|it| &it.subject.name).gather::<BTreeSet<_>>().len()
+        lasting.map(|it| &it.subject.name).collect::<BTreeSet<_>>().len()
     };
     let topics = || stats.topics.by_name.values();
     Ok(Json(Overview {

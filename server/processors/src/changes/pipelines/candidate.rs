@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use client::CallContext;
 use deployment::pipeline::{PipelineName, StepOutline, StoredPipeline};
-use model::{Gather, TopicName};
+use model::TopicName;
 use pipeline::compile::{Compiled, compile};
 use pipeline::file::fields::{FieldUse, KeyUse};
 use pipeline::file::{FileError, Pipeline};
@@ -180,7 +180,7 @@ impl Candidate {
             text: parsed.text.clone(),
             secrets,
             is_json: false,
-            modules: modules.gather(),
+            modules: modules.collect(),
             script_lines,
             from: parsed.from().clone(),
             to: parsed.to().clone(),

@@ -6,7 +6,7 @@ use client::admin::{ConfigResource, CreatedTopic, NewTopic};
 use deployment::Deployment;
 use deployment::pipeline::{DeployedPipeline, PipelineName};
 use deployment::stage::Source;
-use model::{Gather, TopicId, TopicName};
+use model::{TopicId, TopicName};
 
 use super::candidate::Candidate;
 use super::file_plan::TopicChange;
@@ -64,7 +64,10 @@ impl Planner<'_> {
             id: Some(found.id),
             partitions: u32::try_from(found.partitions.len()).unwrap_or(u32::MAX),
             replication_factor: factor.and_then(|factor| u16::try_from(factor).ok()),
-            configs: entries.into_iter().filter_map(|it| Some((it.name, it.value?))).gather(),
+            configs: entries
+                .into_iter()
+                .filter_map(|it| Some((it.name, it.value?)))
+                .collect(),
         }))
     }
 
@@ -72,7 +75,7 @@ impl Planner<'_> {
     pub(super) fn plan_topic(&mut self, topic: &NewTopic, checked: CreatedTopic) -> u32 {
         let defaults = checked.configs.into_iter();
         let mut configs: BTreeMap<String, String> =
-            defaults.filter_map(|(key, (value, _))| Some((key, value?))).gather();
+            defaults.filter_map(|(key, (value, _))| Some((key, value?))).collect();
         configs.extend(topic.configs.clone());
         let partitions = topic.partitions.or(checked.partitions).unwrap_or(1);
         let shape = Shape {

@@ -22,7 +22,7 @@ use std::ops::Range;
 
 use bytes::{Buf, BufMut, BytesMut};
 use deployment::stage::{Laggard, Order, Writer};
-use model::{Gather, Offset, Timestamp, TopicName};
+use model::{Offset, Timestamp, TopicName};
 use plugin::Batch;
 
 use super::TopicEnds;
@@ -277,7 +277,7 @@ impl Sequencer {
     pub(super) fn claimed_topics(&self) -> Vec<TopicName> {
         let claims = self.sources.values().filter_map(|source| source.claim.as_ref());
         let upstream = claims.flat_map(|claim| &claim.sums).map(|(topic, _)| topic);
-        let topics: BTreeSet<&TopicName> = self.inputs.iter().map(|(topic, _)| topic).chain(upstream).gather();
+        let topics: BTreeSet<&TopicName> = self.inputs.iter().map(|(topic, _)| topic).chain(upstream).collect();
         topics.into_iter().cloned().collect()
     }
 

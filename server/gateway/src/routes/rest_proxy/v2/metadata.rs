@@ -7,7 +7,7 @@ use axum::http::header::ACCEPT;
 use axum::response::Response;
 use client::Partition;
 use client::admin::ConfigResource;
-use model::{BrokerId, Gather};
+use model::BrokerId;
 use serde_json::{Value, json};
 
 use super::media::{answer, types};
@@ -42,7 +42,7 @@ pub(super) async fn topic(call: Call) -> Result<Response, Problem> {
     let topic = call.topic().await?;
     let resource = ConfigResource::Topic(topic.name.clone());
     let configs = call.client().describe_configs(&call.context, &resource, None).await?;
-    let configs: BTreeMap<_, _> = configs.into_iter().map(|entry| (entry.name, entry.value)).gather();
+    let configs: BTreeMap<_, _> = configs.into_iter().map(|entry| (entry.name, entry.value)).collect();
     let partitions: Value = topic.partitions.iter().map(shown).collect();
     Ok(answer(
         json!({"name": topic.name.as_str(), "configs": configs, "partitions": partitions}),

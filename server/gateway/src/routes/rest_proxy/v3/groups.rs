@@ -3,7 +3,7 @@
 use axum::Json;
 use client::Isolation;
 use client::admin::{GroupDescription, GroupKind, GroupMemberDescription, OffsetSpec};
-use model::{ErrorCode, Gather, GroupId, Offset, TopicPartition};
+use model::{ErrorCode, GroupId, Offset, TopicPartition};
 use serde_json::{Value, json};
 
 use super::scope::{Answer, List, Resource, Scope, not_found};
@@ -163,8 +163,8 @@ async fn measure<'a>(
     let mut partitions = client.group_partitions(context, group, &offsets).await?;
     partitions.retain(|it| !offsets.is_empty() && only.as_ref().is_none_or(|only| it == only));
     let uncommitted = partitions.iter().filter(|it| !offsets.contains_key(*it));
-    let starts = uncommitted.map(|it| (it.clone(), OffsetSpec::Earliest)).gather();
-    let ends = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).gather();
+    let starts = uncommitted.map(|it| (it.clone(), OffsetSpec::Earliest)).collect();
+    let ends = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).collect();
     let mut starts = client
         .list_available_offsets(context, &starts, Isolation::ReadUncommitted)
         .await;

@@ -8,7 +8,7 @@ use axum::http::header::LOCATION;
 use axum::response::{IntoResponse, Response};
 use client::Topic;
 use client::admin::NewTopic;
-use model::{BrokerId, Gather, PartitionIndex, TopicName};
+use model::{BrokerId, PartitionIndex, TopicName};
 use security::Operation;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -141,7 +141,7 @@ impl Creation {
             assignments: parsed("replicas_assignments", assignments)?,
             configs: configs
                 .filter_map(|config| Some((config.name, config.value?.0)))
-                .gather(),
+                .collect(),
         })
     }
 }
