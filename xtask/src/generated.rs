@@ -10,8 +10,8 @@ use anyhow::{Context, ensure};
 use crate::root;
 
 pub(crate) fn openapi(arguments: &[String]) -> anyhow::Result<()> {
-    let test = "openapi::generated::tests::the_committed_document_is_the_one_that_is_served";
-    update(arguments, &["--package", "gateway", "--lib"], test)
+    let test = "openapi::the_committed_document_is_the_one_that_is_served";
+    update(arguments, &["--workspace", "--test", "http_api"], test)
 }
 
 pub(crate) fn compatibility(arguments: &[String]) -> anyhow::Result<()> {

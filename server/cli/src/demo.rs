@@ -123,7 +123,7 @@ async fn deploy(api: &HttpClient, data: &DataSet) -> anyhow::Result<()> {
     }
     let module = api.upload(Bytes::from_static(DELAY_STATISTICS)).await?;
     let deployment = json!({
-        "module": module["sha256"],
+        "module": module.sha256,
         "input": data.topic,
         "from": "earliest",
         "output": data.output,

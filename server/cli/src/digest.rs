@@ -1,10 +1,10 @@
 //! Resolves abbreviated module digests, such as those that `wasm list` prints.
 
 use anyhow::bail;
+use api::modules::Modules;
 use plugin::host::Digest;
-use serde_json::Value;
 
-use crate::http::{HttpClient, items};
+use crate::http::HttpClient;
 
 const PREFIX_DIGITS_MIN: usize = 4;
 const DIGEST_DIGITS: usize = 64;
@@ -16,14 +16,16 @@ pub(crate) fn is_prefix(text: &str) -> bool {
 
 /// Finds the uploaded module whose digest starts with `prefix`. More than one match is an error.
 pub(crate) async fn find(api: &HttpClient, prefix: &str) -> anyhow::Result<Option<Digest>> {
-    only_match(&api.get("/api/v1/modules").await?, prefix)
+    let listed: Modules = api.get_document("/api/v1/modules").await?;
+    let digests: Vec<String> = listed.modules.into_iter().map(|module| module.sha256).collect();
+    only_match(&digests, prefix)
 }
 
-fn only_match(list: &Value, prefix: &str) -> anyhow::Result<Option<Digest>> {
+fn only_match(digests: &[String], prefix: &str) -> anyhow::Result<Option<Digest>> {
     let prefix = prefix.to_ascii_lowercase();
-    let modules = items(&list["modules"]).iter();
-    let found: Vec<&str> = modules
-        .filter_map(|module| module["sha256"].as_str())
+    let found: Vec<&str> = digests
+        .iter()
+        .map(String::as_str)
         .filter(|digest| digest.starts_with(&prefix))
         .collect();
     if found.len() > 1 {
@@ -34,14 +36,12 @@ fn only_match(list: &Value, prefix: &str) -> anyhow::Result<Option<Digest>> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn a_prefix_must_match_exactly_one_module() {
         let (first, second) = ("abcd0000".repeat(8), "abcd1111".repeat(8));
-        let list = json!({"modules": [{"sha256": first}, {"sha256": second}]});
+        let list = [first.clone(), second.clone()];
         assert_eq!(only_match(&list, "ABCD1").unwrap().unwrap().to_string(), second);
         assert!(only_match(&list, "ffff").unwrap().is_none());
         assert!(only_match(&list, "abcd").unwrap_err().to_string().contains(&first));

@@ -9,8 +9,8 @@ use clap::{Args, Subcommand};
 use client::admin::{CommittedOffset, GroupDescription, GroupKind, GroupListing, StableEnds};
 use client::{Isolation, Start};
 use model::{GroupId, Offset, TopicName, TopicPartition};
-use monitor::queue_documents::Queue;
-use monitor::transaction_documents::OpenTransaction;
+use monitor::queue_documents::queue_backlog;
+use monitor::transaction_documents::open_transaction;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -131,7 +131,7 @@ async fn total_lags(session: &Session, groups: &[GroupListing]) -> BTreeMap<Grou
             let (client, context, id) = (session.client.clone(), session.context.clone(), group.id.clone());
             if group.is_share_group() {
                 asked_queues.spawn(async move {
-                    let queue = Queue::of(&id, &client.share_progress(&context, &id).await.unwrap_or_default());
+                    let queue = queue_backlog(&id, &client.share_progress(&context, &id).await.unwrap_or_default());
                     (id, TotalLag::of_queue(&queue))
                 });
             } else {
@@ -204,7 +204,7 @@ async fn describe(session: &Session, id: &GroupId, output: OutputArgs) -> anyhow
         print_line(&note)?;
     }
     for (partition, open) in &stable.held_back_by {
-        print_line(&printable(&OpenTransaction::from(open).holding_back(partition)))?;
+        print_line(&printable(&open_transaction(open).holding_back(partition)))?;
     }
     Ok(())
 }
@@ -232,7 +232,7 @@ fn group_json(group: &GroupDescription, progress: &[Progress], stable: &StableEn
                 "offset": row.committed.map(Offset::get),
                 "end_offset": row.end.map(Offset::get),
                 "last_stable_offset": stable.last_stable_offsets.get(&row.partition).map(|offset| offset.get()),
-                "held_back_by": stable.held_back_by.get(&row.partition).map(OpenTransaction::from),
+                "held_back_by": stable.held_back_by.get(&row.partition).map(open_transaction),
                 "lag": row.lag(),
                 "member": row.member,
             })

@@ -7,6 +7,8 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use anyhow::Context;
+use api::modules::Module;
+use api::pipeline_plans::{InvalidPipeline, PipelineError};
 use bytes::Bytes;
 use clap::Args;
 use client::http::Connection;
@@ -15,6 +17,7 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use model::ErrorCode;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -100,7 +103,10 @@ pub enum HttpError {
     NotFound(String),
     /// Like `Refused`, with the mistakes in the text of a pipeline.
     #[error("{summary}")]
-    InvalidPipeline { summary: String, errors: Vec<Value> },
+    InvalidPipeline {
+        summary: String,
+        errors: Vec<PipelineError>,
+    },
 }
 
 /// A request body.
@@ -209,8 +215,15 @@ impl HttpClient {
         Ok(self.send(Method::GET, path, Payload::Nothing).await?.1)
     }
 
-    /// Uploads a module and returns its description.
-    pub(crate) async fn upload(&self, module: Bytes) -> anyhow::Result<Value> {
+    pub(crate) async fn get_document<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
+        document(&self.get(path).await?)
+    }
+
+    pub(crate) async fn upload(&self, module: Bytes) -> anyhow::Result<Module> {
+        document(&self.upload_for_json(module).await?)
+    }
+
+    pub(crate) async fn upload_for_json(&self, module: Bytes) -> anyhow::Result<Value> {
         let payload = Payload::Module(module);
         Ok(self.send(Method::POST, "/api/v1/modules", payload).await?.1)
     }
@@ -411,9 +424,10 @@ impl HttpClient {
         if status == StatusCode::NOT_FOUND {
             return Err(HttpError::NotFound(summary).into());
         }
-        let problem: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if problem["code"] == "invalid_pipeline" {
-            let errors = items(&problem["errors"]).to_vec();
+        if let Ok(problem) = serde_json::from_slice::<InvalidPipeline>(&body)
+            && problem.code == "invalid_pipeline"
+        {
+            let errors = problem.errors.unwrap_or_default();
             return Err(HttpError::InvalidPipeline { summary, errors }.into());
         }
         Err(HttpError::Refused(summary).into())
@@ -440,6 +454,11 @@ async fn collect(response: Response<Incoming>) -> anyhow::Result<Bytes> {
         .map_err(|error| anyhow::anyhow!(error))
         .context("reading the response")?;
     Ok(body.to_bytes())
+}
+
+/// Reads a response as one of the documents of [`api`]. `--output json` prints the response itself, so it keeps unknown fields.
+pub(crate) fn document<T: DeserializeOwned>(response: &Value) -> anyhow::Result<T> {
+    T::deserialize(response).context("cannot read the response; use the command line of the node's release")
 }
 
 /// The items of an array in a response. Any other value has none.

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal, Write};
 
+use serde::Serialize;
 use serde_json::Value;
 
 /// A table with one line for each row. Its columns are as wide as their widest cell.
@@ -60,6 +61,19 @@ pub fn printable(text: &str) -> String {
 /// The value, or a dash if there is none.
 pub(crate) fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+/// Text that a module or a record supplies, with a space for each control character.
+pub(crate) fn one_line(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+/// The name that a value of an enum has in the HTTP API.
+pub(crate) fn api_name(value: &impl Serialize) -> String {
+    match serde_json::to_value(value) {
+        Ok(Value::String(name)) => name,
+        _ => "-".to_owned(),
+    }
 }
 
 /// The items as text, with a separator between them.

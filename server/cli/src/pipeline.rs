@@ -2,16 +2,18 @@
 
 mod apply;
 mod file;
+mod plan;
 mod show;
 mod test;
 
 use std::time::Duration;
 
+use api::pipeline_status::{ClosedWindows, Pipelines};
 use clap::{Args, Subcommand};
 use deployment::pipeline::PipelineName;
 use hyper::Method;
 
-use crate::http::{HttpArgs, HttpClient, Payload, items};
+use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
 use crate::output::{print_json, print_line, tell};
 
@@ -102,19 +104,18 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
     match args.verb {
         Verb::Test(_) => unreachable!("it needs no node and has run above"),
         Verb::List { output } => {
-            let found = api.get("/api/v1/pipelines").await?;
-            let rows = items(&found["pipelines"]);
-            match output.is_json() {
-                true => print_json(&rows.into()),
-                false => show::pipelines(rows).print(),
+            let response = api.get("/api/v1/pipelines").await?;
+            if output.is_json() {
+                return print_json(&response["pipelines"]);
             }
+            show::pipelines(&document::<Pipelines>(&response)?.pipelines).print()
         }
         Verb::Status { pipeline, output } => {
-            let status = api.get(&path(pipeline.name.as_str(), "/status")).await?;
-            match output.is_json() {
-                true => print_json(&status),
-                false => show::status(&status),
+            let response = api.get(&path(pipeline.name.as_str(), "/status")).await?;
+            if output.is_json() {
+                return print_json(&response);
             }
+            show::status(&document(&response)?)
         }
         Verb::Show { pipeline } => {
             let target = path(pipeline.name.as_str(), "");
@@ -133,7 +134,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
             confirm.confirm(&format!("discarding the state of pipeline {name}"))?;
             let (api, target) = (api.waiting_longer(CHANGE_WAIT), path(name.as_str(), "/replay"));
             let (_, plan) = api.send(Method::POST, &target, Payload::Nothing).await?;
-            show::warn(&plan);
+            show::warn(&document(&plan)?);
             tell(&format!("{name} is replaying"));
             match output.is_json() {
                 true => print_json(&plan),
@@ -165,7 +166,7 @@ async fn close_windows(api: HttpClient, name: &PipelineName) -> anyhow::Result<(
     let target = path(name.as_str(), "/close-windows");
     let (_, closed) = api.send(Method::POST, &target, Payload::Nothing).await?;
 
-    show::warn(&closed);
+    show::warnings(&document::<ClosedWindows>(&closed)?.warnings);
     tell(&format!("{name} has closed its windows"));
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 mod copy;
 mod difference;
+mod fields;
 pub(crate) mod file;
 pub mod remote;
 mod source;
@@ -11,10 +12,10 @@ use client::http::percent_encoded;
 use hyper::Method;
 use serde_json::{Value, json};
 
+use self::fields::{cell, text, time};
 use crate::http::{HttpArgs, HttpClient, Payload, items};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
 use crate::output::{Table, counted, print_json, print_line, printable, tell};
-use crate::wasm::show::{cell, text, time};
 use file::SchemaFile;
 
 const PAGE_SUBJECTS: usize = 10_000;

@@ -1,18 +1,19 @@
 //! `token create|list|revoke`: manages the tokens with which programs log in to the HTTP API.
 
 use anyhow::Context;
+use api::tokens::{CreateToken, Right, Token, Tokens};
 use clap::{Args, Subcommand};
 use client::http::percent_encoded;
 use hyper::Method;
-use security::acl::ALLOW;
-use serde_json::{Value, json};
+use model::rfc3339::utc;
+use security::acl::{ALLOW, Acl, OPERATIONS, PREFIXED, RESOURCE_TYPES, name_of};
+use serde_json::json;
 
 use crate::acl::Rights;
 use crate::duration::duration_argument;
-use crate::http::{HttpArgs, Payload, items};
+use crate::http::{HttpArgs, Payload, document};
 use crate::options::{ClusterArgs, OutputArgs};
-use crate::output::{Table, joined, print_json, print_line, tell};
-use crate::wasm::show::{cell, text, time};
+use crate::output::{Table, api_name, joined, one_line, print_json, print_line, tell};
 
 const PATH: &str = "/api/v1/tokens";
 
@@ -66,38 +67,44 @@ pub(crate) async fn run(cluster: &ClusterArgs, TokenArgs { api, verb }: TokenArg
             expires_in,
             rights,
         } => {
-            let mut body = json!({"name": name, "expires_in_ms": expires_in});
+            let mut request = CreateToken {
+                name,
+                expires_in_ms: Some(expires_in),
+                rights: None,
+            };
             if rights.is_given() {
-                let mut documents = Vec::from_iter(rights.acls("", "", ALLOW)?.iter().map(|it| it.document()));
-                for document in documents.iter_mut().filter_map(Value::as_object_mut) {
-                    document.retain(|field, _| !["principal", "permission", "host"].contains(&field.as_str()));
-                }
-                body["rights"] = documents.into();
+                request.rights = Some(rights.acls("", "", ALLOW)?.iter().map(right_of).collect());
             }
-            let (_, token) = api.send(Method::POST, PATH, Payload::Json(body)).await?;
-            let [id, owner] = ["id", "owner"].map(|field| cell(&token, field));
+
+            let (_, response) = api.send(Method::POST, PATH, Payload::Json(json!(request))).await?;
+            // The node shows the secret only once, so nothing may fail before it is printed.
+            print_line(response["token"].as_str().context("the response has no token")?)?;
+
+            let token: Token = document(&response)?;
+            let expiry = utc(token.expires_at_ms);
             tell(&format!(
-                "created token {id} for {owner}; it expires at {}",
-                time(&token, "expires_at_ms")
+                "created token {} for {}; it expires at {expiry}",
+                token.id,
+                one_line(&token.owner)
             ));
-            print_line(token["token"].as_str().context("the response has no token")?)
+            Ok(())
         }
         Verb::List { output } => {
             let listed = api.get(PATH).await?;
             if output.is_json() {
                 return print_json(&listed["tokens"]);
             }
-            Table::of(items(&listed["tokens"]))
-                .column("ID", |it| cell(it, "id"))
-                .column("NAME", |it| cell(it, "name"))
-                .column("OWNER", |it| cell(it, "owner"))
-                .column("STATE", |it| cell(it, "state"))
-                .column("EXPIRES", |it| time(it, "expires_at_ms"))
-                .column("RIGHTS", |it| rights_text(&it["rights"]))
+            Table::of(&document::<Tokens>(&listed)?.tokens)
+                .column("ID", |token| &token.id)
+                .column("NAME", |token| &token.name)
+                .column("OWNER", |token| one_line(&token.owner))
+                .column("STATE", |token| api_name(&token.state))
+                .column("EXPIRES", |token| utc(token.expires_at_ms))
+                .column("RIGHTS", |token| rights_text(token.rights.as_deref()))
                 .print()
         }
         Verb::Revoke { id } => {
-            let id = id_of(items(&api.get(PATH).await?["tokens"]), id)?;
+            let id = id_of(&api.get_document::<Tokens>(PATH).await?.tokens, id)?;
             api.send(
                 Method::DELETE,
                 &format!("{PATH}/{}", percent_encoded(&id)),
@@ -110,10 +117,21 @@ pub(crate) async fn run(cluster: &ClusterArgs, TokenArgs { api, verb }: TokenArg
     }
 }
 
-fn id_of(tokens: &[Value], given: String) -> anyhow::Result<String> {
-    let named = Vec::from_iter(tokens.iter().filter(|it| it["name"] == given).map(|it| text(it, "id")));
+fn right_of(acl: &Acl) -> Right {
+    Right {
+        operation: name_of(&OPERATIONS, acl.operation).unwrap_or_default().to_owned(),
+        resource_type: name_of(&RESOURCE_TYPES, acl.resource_type)
+            .unwrap_or_default()
+            .to_owned(),
+        name: acl.name.to_string(),
+        prefix: acl.pattern_type == PREFIXED,
+    }
+}
+
+fn id_of(tokens: &[Token], given: String) -> anyhow::Result<String> {
+    let named = Vec::from_iter(tokens.iter().filter(|token| token.name == given).map(|token| &token.id));
     match &named[..] {
-        _ if tokens.iter().any(|it| it["id"] == given) => Ok(given),
+        _ if tokens.iter().any(|token| token.id == given) => Ok(given),
         // The text is not repeated, because it may be a token's secret by mistake.
         [] => anyhow::bail!("no token has this id or name; `millstream token list` shows both"),
         [id] => Ok(id.to_string()),
@@ -125,16 +143,14 @@ fn id_of(tokens: &[Value], given: String) -> anyhow::Result<String> {
     }
 }
 
-fn rights_text(rights: &Value) -> String {
-    let shown = items(rights).iter().map(|it| {
-        let [operation, kind, name] = ["operation", "resource_type", "name"].map(|field| text(it, field));
-        format!(
-            "{operation} {kind} {name}{}",
-            if it["prefix"] == true { "*" } else { "" }
-        )
+fn rights_text(rights: Option<&[Right]>) -> String {
+    let Some(rights) = rights else {
+        return "all of the owner's".to_owned();
+    };
+
+    let shown = rights.iter().map(|right| {
+        let wildcard = if right.prefix { "*" } else { "" };
+        format!("{} {} {}{wildcard}", right.operation, right.resource_type, right.name)
     });
-    match rights.is_null() {
-        true => "all of the owner's".to_owned(),
-        false => joined(shown, ", "),
-    }
+    joined(shown, ", ")
 }

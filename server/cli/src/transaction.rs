@@ -4,7 +4,7 @@ use anyhow::bail;
 use clap::{ArgGroup, Args, Subcommand};
 use client::admin::TransactionAbort;
 use model::{Offset, PartitionIndex, TopicName, TopicPartition, rfc3339};
-use monitor::transaction_documents::{PartitionProducers, TransactionDetail, TransactionSummary};
+use monitor::transaction_documents::{read_producers, transaction_detail, transaction_summaries};
 use serde_json::json;
 
 use crate::config::topic_name;
@@ -114,7 +114,7 @@ fn partition_of(topic: Option<TopicName>, index: Option<i32>) -> Option<TopicPar
 async fn list(Session { client, context }: &Session, only_open: bool, output: OutputArgs) -> anyhow::Result<()> {
     let mut found = client.list_transactions(context).await?;
     found.transactions.retain(|it| it.is_open() || !only_open);
-    let rows = TransactionSummary::of_all(client, context, found.transactions).await;
+    let rows = transaction_summaries(client, context, found.transactions).await;
     // A closed pipe must not turn the exit code into success.
     ignore_closed_pipe(if output.is_json() {
         print_json(&json!(rows))
@@ -137,7 +137,7 @@ async fn list(Session { client, context }: &Session, only_open: bool, output: Ou
 }
 
 async fn describe(Session { client, context }: &Session, id: &str, output: OutputArgs) -> anyhow::Result<()> {
-    let found = TransactionDetail::new(client.describe_transaction(context, id).await?, client::clock::now());
+    let found = transaction_detail(client.describe_transaction(context, id).await?, client::clock::now());
     if output.is_json() {
         return print_json(&json!(found));
     }
@@ -162,7 +162,7 @@ async fn describe(Session { client, context }: &Session, id: &str, output: Outpu
 }
 
 async fn describe_partition(session: &Session, partition: &TopicPartition, output: OutputArgs) -> anyhow::Result<()> {
-    let found = PartitionProducers::read(&session.client, &session.context, partition).await?;
+    let found = read_producers(&session.client, &session.context, partition).await?;
     if output.is_json() {
         return print_json(&json!(found));
     }

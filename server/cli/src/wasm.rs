@@ -17,6 +17,9 @@ pub(crate) mod test;
 
 use std::path::PathBuf;
 
+use api::modules::{Module, Modules};
+use api::processor_status::ProcessorStatus;
+use api::processors::Processors;
 use clap::{Args, Subcommand};
 use deployment::records::ProcessorName;
 use hyper::Method;
@@ -24,9 +27,9 @@ use plugin::host::Digest;
 use serde_json::json;
 
 use crate::digest;
-use crate::http::{HttpArgs, HttpClient, Payload, items};
+use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
-use crate::output::{print_json, print_line, tell};
+use crate::output::{api_name, print_json, print_line, tell};
 
 pub(crate) use self::deploy::read_module;
 pub(crate) use self::engine::load_module;
@@ -182,34 +185,19 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: WasmArgs) -> anyhow::Result
     match args.verb {
         Verb::Init(_) | Verb::Build(_) | Verb::Test(_) => unreachable!("they need no node and have run above"),
         Verb::Upload { module, output } => {
-            let uploaded = deploy::upload(&api, &module).await?;
+            let response = api.upload_for_json(deploy::file_or_example(&module)?).await?;
             if output.is_json() {
-                return print_json(&uploaded);
+                return print_json(&response);
             }
-            print_line(show::text(&uploaded, "sha256"))?;
+            let uploaded: Module = document(&response)?;
+            print_line(&uploaded.sha256)?;
             tell(&show::module_line(&uploaded));
             Ok(())
         }
         Verb::Deploy(args) => deploy::run(&api, *args).await,
         Verb::List { modules, output } => list(&api, modules, output).await,
         Verb::Describe { what, output } => describe(&api, &what.resolve(&api).await?, output).await,
-        Verb::Status { name, output } => {
-            let status = api.get(&format!("{}/status", name.path())).await?;
-            if output.is_json() {
-                return print_json(&status);
-            }
-            print_line(&format!(
-                "{}, version {}, {}\n",
-                name.0,
-                status["version"],
-                show::text(&status, "state")
-            ))?;
-            show::tasks(&status).print()?;
-            for line in show::notes(&status) {
-                print_line(&line)?;
-            }
-            Ok(())
-        }
+        Verb::Status { name, output } => status(&api, &name, output).await,
         Verb::Pause { name } => switch(&api, &name, "pause", "paused").await,
         Verb::Resume { name } => switch(&api, &name, "resume", "resumed").await,
         Verb::Logs(args) => logs::run(&api, args).await,
@@ -224,19 +212,34 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: WasmArgs) -> anyhow::Result
     }
 }
 
+async fn status(api: &HttpClient, name: &Processor, output: OutputArgs) -> anyhow::Result<()> {
+    let response = api.get(&format!("{}/status", name.path())).await?;
+    if output.is_json() {
+        return print_json(&response);
+    }
+
+    let status: ProcessorStatus = document(&response)?;
+    print_line(&format!(
+        "{}, version {}, {}\n",
+        name.0,
+        status.version,
+        api_name(&status.state)
+    ))?;
+    show::tasks(&status).print()?;
+    show::notes(&status).iter().try_for_each(|line| print_line(line))
+}
+
 async fn list(api: &HttpClient, modules: bool, output: OutputArgs) -> anyhow::Result<()> {
     let name = if modules { "modules" } else { "processors" };
-    let found = api.get(&format!("/api/v1/{name}")).await?;
-    let rows = items(&found[name]);
+    let response = api.get(&format!("/api/v1/{name}")).await?;
+
     if output.is_json() {
-        return print_json(&rows.into());
-    }
-    let table = if modules {
-        show::modules(rows)
+        print_json(&response[name])
+    } else if modules {
+        show::modules(&document::<Modules>(&response)?.modules).print()
     } else {
-        show::processors(rows)
-    };
-    table.print()
+        show::processors(&document::<Processors>(&response)?.processors).print()
+    }
 }
 
 async fn describe(api: &HttpClient, what: &Named, output: OutputArgs) -> anyhow::Result<()> {
@@ -245,8 +248,8 @@ async fn describe(api: &HttpClient, what: &Named, output: OutputArgs) -> anyhow:
         return print_json(&found);
     }
     match what {
-        Named::Module(_) => show::module(&found),
-        Named::Processor(_) => show::processor(&found),
+        Named::Module(_) => show::module(&document(&found)?),
+        Named::Processor(_) => show::processor(&document(&found)?),
     }
 }
 

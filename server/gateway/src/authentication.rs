@@ -1,12 +1,12 @@
 //! Finds out who has sent an HTTP request. What they may do is decided in `routes::access`.
 
 mod cluster_passwords;
-pub(crate) mod cookies;
+pub mod cookies;
 pub(crate) mod forwarded;
 mod passwords;
 pub(crate) mod provider_documents;
-pub(crate) mod sign_on;
-pub(crate) mod tokens;
+pub mod sign_on;
+pub mod tokens;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
@@ -58,7 +58,7 @@ pub struct Logins {
 
 /// What a login rests on. A response that lasts must end with it.
 #[derive(Clone, Debug)]
-pub(crate) enum Proof {
+pub enum Proof {
     Password(Arc<Credential>),
     ClusterPassword(Arc<Accepted>),
     /// An API token or a session.
@@ -68,14 +68,14 @@ pub(crate) enum Proof {
 
 impl Proof {
     /// Whether it is an API token or a JWT.
-    pub(crate) fn is_bearer(&self) -> bool {
+    pub fn is_bearer(&self) -> bool {
         matches!(self, Proof::JwtUntil(_)) || matches!(self, Proof::Token(it) if it.stored.kind == Kind::Api)
     }
 }
 
-pub(crate) struct Authenticator {
-    pub(crate) logins: Logins,
-    pub(crate) tokens: Arc<TokenStore>,
+pub struct Authenticator {
+    pub logins: Logins,
+    pub tokens: Arc<TokenStore>,
     passwords: Passwords,
     /// On a worker, they take the place of `passwords`.
     cluster_passwords: OnceLock<Arc<ClusterPasswords>>,
@@ -97,11 +97,11 @@ impl Authenticator {
             .get_or_init(|| ClusterPasswords::new(client.clone()));
     }
 
-    pub(crate) fn has_logins(&self) -> bool {
+    pub fn has_logins(&self) -> bool {
         self.logins.authentication != HttpAuthentication::None
     }
 
-    pub(crate) fn require_logins(&self) -> Result<(), Problem> {
+    pub fn require_logins(&self) -> Result<(), Problem> {
         let detail = "this node has no logins, because millstream.http.authentication is none";
         self.has_logins()
             .then_some(())
@@ -166,7 +166,7 @@ impl Authenticator {
     }
 
     /// A token rests on the passwords of the moment. It must not outlive the one that `proof` has shown.
-    pub(crate) async fn make_token(
+    pub async fn make_token(
         &self,
         user: &str,
         proof: Option<&Proof>,
@@ -177,12 +177,7 @@ impl Authenticator {
         self.tokens.make(user, &users, wanted).await
     }
 
-    pub(crate) async fn check_password(
-        &self,
-        user: &str,
-        password: &str,
-        address: SocketAddr,
-    ) -> Result<Proof, Problem> {
+    pub async fn check_password(&self, user: &str, password: &str, address: SocketAddr) -> Result<Proof, Problem> {
         let proof = match self.cluster_passwords.get() {
             Some(cluster) => Box::pin(cluster.check(user, password))
                 .await?
@@ -193,7 +188,7 @@ impl Authenticator {
     }
 
     /// Records a login if it has failed, and delays the answer. `user` is the name that the caller has claimed.
-    pub(crate) async fn note<T>(
+    pub async fn note<T>(
         &self,
         address: SocketAddr,
         user: Option<&str>,
@@ -263,7 +258,7 @@ impl Authenticator {
     }
 
     /// A browser keeps sending a session that has ended, so that counts as none.
-    pub(crate) async fn session(&self, headers: &HeaderMap) -> Result<Option<Arc<Token>>, Problem> {
+    pub async fn session(&self, headers: &HeaderMap) -> Result<Option<Arc<Token>>, Problem> {
         let Some(cookie) = cookies::SESSION.read(headers) else {
             return Ok(None);
         };
@@ -331,7 +326,7 @@ pub(crate) fn outdated(cause: Outdated) -> Problem {
     Problem::unavailable("outdated_acls", cause.to_string())
 }
 
-pub(crate) fn unauthenticated(detail: impl Into<String>) -> Problem {
+pub fn unauthenticated(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail)
 }
 

@@ -9,7 +9,7 @@ use axum::http::uri::Authority;
 const PART_BYTES_MAX: usize = 300;
 
 /// Honours `Forwarded` (RFC 7239) and `X-Forwarded-Proto`, `-Host`, `-Port` and `-Prefix`. Ignores invalid values.
-pub(crate) fn base_url(headers: &HeaderMap) -> String {
+pub fn base_url(headers: &HeaderMap) -> String {
     // The first entry of a list comes from the proxy that is closest to the client.
     let first = |name: &str| {
         let entry = headers.get(name)?.to_str().ok()?.split(',').next()?;

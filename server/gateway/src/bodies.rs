@@ -32,11 +32,11 @@ use crate::problem::Problem;
 
 pub(crate) const NDJSON: &str = "application/x-ndjson";
 pub(crate) const OCTET_STREAM: &str = "application/octet-stream";
-pub(crate) const JSON: &str = "application/json";
+pub const JSON: &str = "application/json";
 const WASM: &str = "application/wasm";
 const JAVASCRIPT_TYPES: [&str; 2] = ["text/javascript", "application/javascript"];
 /// Maximum size of a body that contains no records.
-pub(crate) const SMALL_BYTES_MAX: usize = 256 * 1024;
+pub const SMALL_BYTES_MAX: usize = 256 * 1024;
 /// How long a body waits for memory that writes hold, and how often it looks for stalled ones meanwhile.
 const MEMORY_WAIT_MAX: Duration = Duration::from_secs(15);
 const SHED_INTERVAL: Duration = Duration::from_millis(250);
@@ -47,22 +47,22 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 #[derive(utoipa::ToSchema)]
 #[schema(value_type = String, format = Binary)]
 #[allow(dead_code, reason = "it only describes a body in the OpenAPI document")]
-pub(crate) struct RawBytes(Bytes);
+pub struct RawBytes(Bytes);
 
 /// A body with records, limited only by the configured body size.
-pub(crate) type RecordsBody = JsonBody<{ usize::MAX }>;
+pub type RecordsBody = JsonBody<{ usize::MAX }>;
 /// The body of an administrative request.
-pub(crate) type SmallBody = JsonBody<SMALL_BYTES_MAX>;
+pub type SmallBody = JsonBody<SMALL_BYTES_MAX>;
 
 /// A JSON request body. It counts against the body memory limit until it is dropped.
-pub(crate) struct JsonBody<const BYTES_MAX: usize> {
-    pub(crate) bytes: Bytes,
+pub struct JsonBody<const BYTES_MAX: usize> {
+    pub bytes: Bytes,
     _memory: BodyMemory,
 }
 
 impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
     /// Parses the body as one object. Borrowed fields point into [`JsonBody::bytes`].
-    pub(crate) fn parse<'a, T: Deserialize<'a>>(&'a self) -> Result<T, Problem> {
+    pub fn parse<'a, T: Deserialize<'a>>(&'a self) -> Result<T, Problem> {
         let first = self.bytes.iter().find(|byte| !byte.is_ascii_whitespace());
         if matches!(first, Some(b'[')) {
             // Serde would accept an array and assign the fields by position.
@@ -88,14 +88,14 @@ impl<const BYTES_MAX: usize> JsonBody<BYTES_MAX> {
     }
 
     /// Reads a body of any content type as UTF-8 text.
-    pub(crate) async fn read(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
+    pub async fn read(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
         let mut body = Self::raw(request, gateway).await?;
         body.bytes = utf8_text(body.bytes)?;
         Ok(body)
     }
 
     /// Reads and decompresses a body of any content type.
-    pub(crate) async fn raw(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
+    pub async fn raw(request: Request, gateway: &Gateway) -> Result<Self, Problem> {
         let limit = gateway.limits.body_bytes_max.min(BYTES_MAX);
         check_announced(&request, limit)?;
         let encoding = ContentEncoding::of(request.headers())?;
@@ -120,9 +120,9 @@ impl<const BYTES_MAX: usize> FromRequest<Gateway> for JsonBody<BYTES_MAX> {
 }
 
 /// An uploaded module. It holds an upload permit until it is dropped.
-pub(crate) struct ModuleBody {
-    pub(crate) bytes: Bytes,
-    pub(crate) is_script: bool,
+pub struct ModuleBody {
+    pub bytes: Bytes,
+    pub is_script: bool,
     _memory: BodyMemory,
 }
 
@@ -166,7 +166,7 @@ impl FromRequest<Gateway> for ModuleBody {
     }
 }
 
-pub(crate) fn require_type(request: &Request, wanted: &str) -> Result<(), Problem> {
+pub fn require_type(request: &Request, wanted: &str) -> Result<(), Problem> {
     if essence(request).is_none_or(|said| !said.eq_ignore_ascii_case(wanted)) {
         return Err(unsupported(format!("the content type must be {wanted}")));
     }
@@ -174,7 +174,7 @@ pub(crate) fn require_type(request: &Request, wanted: &str) -> Result<(), Proble
 }
 
 /// The content type without its parameters.
-pub(crate) fn essence(request: &Request) -> Option<&str> {
+pub fn essence(request: &Request) -> Option<&str> {
     let said = request.headers().get(CONTENT_TYPE)?.to_str().ok()?;
     said.split(';').next().map(str::trim)
 }
@@ -339,7 +339,7 @@ async fn await_memory(gateway: &Gateway, pool: &Arc<Semaphore>, permits: u32) ->
     Err(overloaded())
 }
 
-pub(crate) fn unsupported(detail: impl Into<String>) -> Problem {
+pub fn unsupported(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
 }
 
@@ -359,7 +359,7 @@ fn overloaded() -> Problem {
 }
 
 /// Deserializes a list of at most `MAX` items, so that a small body cannot cause a large allocation.
-pub(crate) fn at_most<'de, D, T, const MAX: usize>(deserializer: D) -> Result<Vec<T>, D::Error>
+pub fn at_most<'de, D, T, const MAX: usize>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
     D: Deserializer<'de>,
     T: Deserialize<'de>,
@@ -386,6 +386,19 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for AtMost<T, MAX>
         }
         Ok(items)
     }
+}
+
+/// An empty JSON object.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Nothing {}
+
+/// Accepts an empty body or `{}`.
+pub fn expect_nothing(body: &SmallBody) -> Result<(), Problem> {
+    if !body.bytes.is_empty() {
+        body.parse::<Nothing>()?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -30,12 +30,12 @@ use crate::response_memory;
 use catalog::Catalog;
 use consumer::{Consumer, Lease};
 
-pub(crate) use definition::{Api, ConsumerId, Delivery, Reset, Settings, group_id, idle_timeout};
+pub use definition::{Api, ConsumerId, Delivery, Reset, Settings, group_id, idle_timeout};
 pub(crate) use error::Error;
-pub(crate) use peers::{FORWARDED_TO, Forwarded, Peers, Search};
+pub use peers::{FORWARDED_TO, Forwarded, Peers, Search};
 pub(crate) use pending_write::{CommitTurn, PendingWrite};
-pub(crate) use reading::{PAGE_BYTES_MAX, PAGE_RECORDS_MAX, Page, ReadLimits};
-pub(crate) use source::{Source, TOPICS_MAX};
+pub use reading::{PAGE_BYTES_MAX, PAGE_RECORDS_MAX, Page, ReadLimits};
+pub use source::{Source, TOPICS_MAX};
 
 /// Maximum consumers on one node.
 const CONSUMERS_MAX: usize = 20_000;
@@ -46,13 +46,13 @@ const GROUP_CONSUMERS_MAX: usize = 200;
 const FETCHES_MAX: usize = 16;
 
 /// The consumers of this node.
-pub(crate) struct Consumers {
+pub struct Consumers {
     client: Client,
     running: watch::Sender<BTreeMap<ConsumerId, Arc<Consumer>>>,
     catalog: Arc<Catalog>,
     fetches: Arc<Turns>,
     stop: watch::Receiver<bool>,
-    pub(crate) peers: Peers,
+    pub peers: Peers,
 }
 
 impl Consumers {
@@ -71,12 +71,12 @@ impl Consumers {
         self.running.borrow().contains_key(id)
     }
 
-    pub(crate) fn get(&self, id: &ConsumerId) -> Result<Lease, Error> {
+    pub fn get(&self, id: &ConsumerId) -> Result<Lease, Error> {
         let found = self.running.borrow().get(id).cloned();
         found.and_then(Lease::new).ok_or_else(|| id.unknown())
     }
 
-    pub(crate) fn create(&self, id: &ConsumerId, context: CallContext, settings: Settings) -> Result<Lease, Error> {
+    pub fn create(&self, id: &ConsumerId, context: CallContext, settings: Settings) -> Result<Lease, Error> {
         let consumer = Arc::new(Consumer::new(
             id.clone(),
             settings,
@@ -117,7 +117,7 @@ impl Consumers {
     }
 
     /// Waits until a closing consumer has released its name.
-    pub(crate) async fn await_predecessor(&self, id: &ConsumerId) {
+    pub async fn await_predecessor(&self, id: &ConsumerId) {
         let found = self.running.borrow().get(id).cloned();
         if let Some(consumer) = found {
             consumer.until(|state| !state.is_closed || state.is_removed).await;

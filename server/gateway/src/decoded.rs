@@ -28,11 +28,11 @@ pub(crate) fn serde_for(coders: &Coders, topic: &TopicName, part: Part, wanted: 
 
 /// Renders the records of a topic for a caller.
 #[derive(Clone, Copy)]
-pub(crate) struct Renderer<'a> {
-    pub(crate) gateway: &'a Shared,
-    pub(crate) caller: &'a CallContext,
-    pub(crate) topic: &'a TopicName,
-    pub(crate) decoding: Decoding,
+pub struct Renderer<'a> {
+    pub gateway: &'a Shared,
+    pub caller: &'a CallContext,
+    pub topic: &'a TopicName,
+    pub decoding: Decoding,
 }
 
 impl Renderer<'_> {
@@ -40,7 +40,7 @@ impl Renderer<'_> {
     ///
     /// # Errors
     /// If the format is `schema`, and the registry cannot be read, or if the serde cannot run at the moment.
-    pub(crate) async fn show(
+    pub async fn show(
         self,
         part: Part,
         mut wanted: Option<ReadFormat>,

@@ -1,6 +1,8 @@
 //! An in-memory node for tests, with minimal Metadata, Produce, ListOffsets, Fetch and admin APIs.
 
-pub(crate) mod admin;
+#![allow(clippy::unwrap_used, reason = "only tests use it")]
+
+pub mod admin;
 mod groups;
 mod placement;
 
@@ -30,7 +32,7 @@ use protocol::{ApiKey, Request, Text};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
-pub(crate) const NODE_ID: i32 = 1;
+pub const NODE_ID: i32 = 1;
 const EARLIEST: i64 = -2;
 
 #[derive(Clone, Default)]
@@ -58,22 +60,22 @@ impl Log {
     }
 }
 
-pub(crate) struct FakeNode {
+pub struct FakeNode {
     versions: Vec<ApiVersionRange>,
     topics: Mutex<BTreeMap<String, Vec<Log>>>,
     created: Mutex<Vec<admin::Created>>,
     topic_changes: watch::Sender<()>,
     /// While this is true, no fetch of the deployments topic returns.
-    pub(crate) holds_deployments: watch::Sender<bool>,
+    pub holds_deployments: watch::Sender<bool>,
     appended: Notify,
-    pub(crate) requests: Mutex<Vec<ApiKey>>,
+    pub requests: Mutex<Vec<ApiKey>>,
     /// How many fetches of users' topics began to wait for records.
     polls: watch::Sender<usize>,
 }
 
 impl FakeNode {
     /// Creates a node with these topics and partition counts.
-    pub(crate) fn with(topics: &[(&str, usize)]) -> Arc<Self> {
+    pub fn with(topics: &[(&str, usize)]) -> Arc<Self> {
         let topics = topics
             .iter()
             .map(|(name, partitions)| ((*name).to_owned(), vec![Log::default(); *partitions]));
@@ -107,12 +109,12 @@ impl FakeNode {
     }
 
     /// Waits until `count` fetches in total have started waiting for records.
-    pub(crate) async fn polled(&self, count: usize) {
+    pub async fn polled(&self, count: usize) {
         let mut polls = self.polls.subscribe();
         polls.wait_for(|polls| *polls >= count).await.unwrap();
     }
 
-    pub(crate) fn add_topic(&self, name: &str, partitions: usize) {
+    pub fn add_topic(&self, name: &str, partitions: usize) {
         self.topics
             .lock()
             .unwrap()
@@ -120,24 +122,24 @@ impl FakeNode {
         self.topic_changes.send_replace(());
     }
 
-    pub(crate) fn delete_topic(&self, name: &str) {
+    pub fn delete_topic(&self, name: &str) {
         self.topics.lock().unwrap().remove(name);
         self.appended.notify_waiters();
     }
 
     /// Records below the offset are gone.
-    pub(crate) fn set_log_start(&self, name: &str, partition: usize, start: i64) {
+    pub fn set_log_start(&self, name: &str, partition: usize, start: i64) {
         self.topics.lock().unwrap().get_mut(name).unwrap()[partition].start = start;
     }
 
     /// Makes fetches from the partition fail.
-    pub(crate) fn damage(&self, name: &str, partition: usize) {
+    pub fn damage(&self, name: &str, partition: usize) {
         self.topics.lock().unwrap().get_mut(name).unwrap()[partition].is_damaged = true;
         self.appended.notify_waiters();
     }
 
     /// All records of the first partition of a topic, if it is there.
-    pub(crate) fn records(&self, name: &str) -> Vec<Record> {
+    pub fn records(&self, name: &str) -> Vec<Record> {
         let batches = self.log(name, 0).unwrap_or_default().batches;
         let limit = DecompressionLimit::DEFAULT;
         batches
@@ -148,7 +150,7 @@ impl FakeNode {
     }
 
     /// The log end offset of the first partition, or 0 if the topic is missing.
-    pub(crate) fn log_end(&self, name: &str) -> i64 {
+    pub fn log_end(&self, name: &str) -> i64 {
         self.log(name, 0).map_or(0, |log| log.end())
     }
 

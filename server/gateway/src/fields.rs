@@ -10,10 +10,7 @@ use serde_json::value::RawValue;
 use crate::problem::Problem;
 
 /// Returns `None` if the field is absent or null.
-pub(crate) fn optional<'a, T: Deserialize<'a>>(
-    name: &str,
-    written: Option<&'a RawValue>,
-) -> Result<Option<T>, Problem> {
+pub fn optional<'a, T: Deserialize<'a>>(name: &str, written: Option<&'a RawValue>) -> Result<Option<T>, Problem> {
     let Some(written) = written else { return Ok(None) };
     let read = serde_json::from_str(written.get());
     read.map(Some).map_err(|error| {
@@ -24,23 +21,23 @@ pub(crate) fn optional<'a, T: Deserialize<'a>>(
     })
 }
 
-pub(crate) fn required<'a, T: Deserialize<'a>>(name: &str, written: Option<&'a RawValue>) -> Result<T, Problem> {
+pub fn required<'a, T: Deserialize<'a>>(name: &str, written: Option<&'a RawValue>) -> Result<T, Problem> {
     optional(name, written)?.ok_or_else(|| Problem::field(name, "this field is required"))
 }
 
 /// Converts a parse error to a problem that names the field.
-pub(crate) fn parsed<T, E: std::fmt::Display>(name: &str, read: Result<T, E>) -> Result<T, Problem> {
+pub fn parsed<T, E: std::fmt::Display>(name: &str, read: Result<T, E>) -> Result<T, Problem> {
     read.map_err(|error| Problem::field(name, error.to_string()))
 }
 
 /// The value of the field `limit`.
-pub(crate) fn limit(wanted: Option<usize>, default: usize, max: usize) -> Result<usize, Problem> {
+pub fn limit(wanted: Option<usize>, default: usize, max: usize) -> Result<usize, Problem> {
     let limit = Some(wanted.unwrap_or(default)).filter(|limit| (1..=max).contains(limit));
     limit.ok_or_else(|| Problem::field("limit", format!("must be between 1 and {max}")))
 }
 
 /// Parses a plugin's configuration: a string map with limits on entries and size.
-pub(crate) fn config(written: Option<&RawValue>) -> Result<BTreeMap<String, String>, Problem> {
+pub fn config(written: Option<&RawValue>) -> Result<BTreeMap<String, String>, Problem> {
     let config: BTreeMap<String, String> = optional("config", written)?.unwrap_or_default();
     if config.len() > CONFIG_ENTRIES_MAX {
         return Err(Problem::field(
@@ -60,7 +57,7 @@ pub(crate) fn config(written: Option<&RawValue>) -> Result<BTreeMap<String, Stri
 
 /// The configuration without the parameters that a module marks as secret.
 /// If a module is unavailable, any value may be a secret, so none is returned.
-pub(crate) fn shown_config(
+pub fn shown_config(
     config: &BTreeMap<String, String>,
     modules: impl IntoIterator<Item = Option<ModuleInfo>>,
 ) -> BTreeMap<String, String> {

@@ -17,7 +17,7 @@ use crate::schema_reading::RecordSchema;
 /// The representation of a key or value in JSON.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Format {
+pub enum Format {
     /// A string, stored as UTF-8.
     Text,
     /// Any JSON value, stored verbatim.
@@ -30,7 +30,7 @@ pub(crate) enum Format {
 
 /// What a media type or an instance of the REST Proxy says about keys and values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Embedded {
+pub enum Embedded {
     Plain(Format),
     Schema(schemas::Format),
 }
@@ -38,7 +38,7 @@ pub(crate) enum Embedded {
 /// The representation of a key or value that is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum ReadFormat {
+pub enum ReadFormat {
     Text,
     Json,
     Base64,
@@ -61,7 +61,7 @@ impl From<Format> for ReadFormat {
 
 impl Format {
     /// Converts `written`, a slice of `body`, to bytes. JSON is not copied. Returns `None` for null.
-    pub(crate) fn bytes(self, written: &RawValue, body: &Bytes) -> Result<Option<Bytes>, String> {
+    pub fn bytes(self, written: &RawValue, body: &Bytes) -> Result<Option<Bytes>, String> {
         let text = written.get();
         if text == "null" {
             return Ok(None);
@@ -90,7 +90,7 @@ impl Format {
     }
 
     /// Renders stored bytes as JSON.
-    pub(crate) fn show(self, stored: Option<&[u8]>) -> Rendered {
+    pub fn show(self, stored: Option<&[u8]>) -> Rendered {
         let Some(stored) = stored else {
             return Rendered::default();
         };
@@ -112,20 +112,20 @@ impl Format {
 
 /// A rendered key or value. All fields are `None` for null.
 #[derive(Debug, Default)]
-pub(crate) struct Rendered {
-    pub(crate) value: Option<Box<RawValue>>,
-    pub(crate) error: Option<String>,
+pub struct Rendered {
+    pub value: Option<Box<RawValue>>,
+    pub error: Option<String>,
     /// The error is not about these bytes, which may be valid.
     pub(crate) is_unchecked: bool,
-    pub(crate) base64: Option<String>,
+    pub base64: Option<String>,
     /// The format that `auto` has chosen.
-    pub(crate) format: Option<Format>,
-    pub(crate) schema: Option<Box<RecordSchema>>,
+    pub format: Option<Format>,
+    pub schema: Option<Box<RecordSchema>>,
 }
 
 impl Rendered {
     /// Renders bytes as JSON if they are JSON, and otherwise like [`Rendered::text_or_base64`].
-    pub(crate) fn detected(stored: &[u8]) -> Self {
+    pub fn detected(stored: &[u8]) -> Self {
         // JSON's null would look like a tombstone.
         match verbatim(stored).ok().filter(|json| json.get() != "null") {
             Some(json) => Rendered::json(json).labelled(Format::Json),
@@ -134,7 +134,7 @@ impl Rendered {
     }
 
     /// Small binary numbers are valid UTF-8, so control characters also rule out text.
-    pub(crate) fn text_or_base64(stored: &[u8]) -> Self {
+    pub fn text_or_base64(stored: &[u8]) -> Self {
         let is_binary = |letter: char| letter.is_ascii_control() && !"\t\n\r\x1b".contains(letter);
         match std::str::from_utf8(stored)
             .ok()
@@ -157,12 +157,12 @@ impl Rendered {
         }
     }
 
-    pub(crate) fn text(text: &str) -> Self {
+    pub fn text(text: &str) -> Self {
         Rendered::json(raw(text))
     }
 
     /// Bytes that cannot be rendered, with the reason.
-    pub(crate) fn bytes(bytes: &[u8], error: String) -> Self {
+    pub fn bytes(bytes: &[u8], error: String) -> Self {
         Rendered {
             error: Some(error),
             base64: Some(STANDARD.encode(bytes)),
@@ -180,7 +180,7 @@ impl Rendered {
 }
 
 /// The content of a JSON string, or any other JSON as it is written.
-pub(crate) fn plain_text(json: &RawValue) -> Cow<'_, str> {
+pub fn plain_text(json: &RawValue) -> Cow<'_, str> {
     let string = json
         .get()
         .starts_with('"')

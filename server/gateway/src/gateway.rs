@@ -124,32 +124,32 @@ pub struct GatewayParts {
 pub type Figures = Arc<dyn Fn() -> Vec<Figure> + Send + Sync>;
 
 /// State shared by all handlers.
-pub(crate) struct Shared {
-    pub(crate) client: Client,
-    pub(crate) authenticator: Arc<Authenticator>,
+pub struct Shared {
+    pub client: Client,
+    pub authenticator: Arc<Authenticator>,
     /// The id of this broker or worker.
-    pub(crate) node_id: Option<BrokerId>,
+    pub node_id: Option<BrokerId>,
     /// Writes as the node. A request must use [`Producer::for_caller`].
-    pub(crate) producer: Producer,
+    pub producer: Producer,
     pub(crate) transactional_producers: ProducerPool,
-    pub(crate) consumers: Consumers,
-    pub(crate) plugins: Arc<Plugins>,
+    pub consumers: Consumers,
+    pub plugins: Arc<Plugins>,
     /// Lets one test of a processor, or one preview of a pipeline, run at a time.
-    pub(crate) trials: Arc<Mutex<()>>,
-    pub(crate) monitor: Arc<Monitor>,
+    pub trials: Arc<Mutex<()>>,
+    pub monitor: Arc<Monitor>,
     /// The serdes and partitioners bound to topics.
     pub(crate) coders: Arc<Coders>,
     pub(crate) figures: Figures,
-    pub(crate) compaction: Compaction,
-    pub(crate) build: Build,
+    pub compaction: Compaction,
+    pub build: Build,
     pub(crate) readiness: watch::Receiver<Readiness>,
-    pub(crate) limits: Limits,
+    pub limits: Limits,
     pub(crate) allowed_hosts: AllowedHosts,
     pub(crate) access_log: bool,
     pub(crate) searches: Arc<Searches>,
-    pub(crate) idempotency_keys: Arc<IdempotencyKeys>,
+    pub idempotency_keys: Arc<IdempotencyKeys>,
     pub(crate) metrics: Metrics,
-    pub(crate) merged_logs: MergedLogs,
+    pub merged_logs: MergedLogs,
     /// Remaining body memory, one permit per KiB.
     pub(crate) bodies: Arc<Semaphore>,
     /// The same for `ingest`.
@@ -159,14 +159,14 @@ pub(crate) struct Shared {
     pub(crate) uploads: Arc<Semaphore>,
     /// See [`Limits::streams_max`].
     pub(crate) streams: Arc<Semaphore>,
-    pub(crate) reads: Reads,
+    pub reads: Reads,
     pub(crate) latest_records: LatestRecords,
     /// Becomes true at shutdown, which ends event streams.
-    pub(crate) stop: watch::Receiver<bool>,
+    pub stop: watch::Receiver<bool>,
 }
 
 /// The state of the router.
-pub(crate) type Gateway = Arc<Shared>;
+pub type Gateway = Arc<Shared>;
 
 /// Bytes per body memory permit.
 pub(crate) const BODY_PERMIT_BYTES: usize = 1024;

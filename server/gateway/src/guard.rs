@@ -393,7 +393,7 @@ fn may_be_from_foreign_page(headers: &HeaderMap, gateway: &Shared) -> bool {
     }
 }
 
-pub(crate) fn has_own_content_type(headers: &HeaderMap) -> bool {
+pub fn has_own_content_type(headers: &HeaderMap) -> bool {
     let said = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let essence = said.unwrap_or_default().split(';').next().unwrap_or_default().trim();
     let is_simple = SIMPLE_CONTENT_TYPES

@@ -7,6 +7,8 @@
 //! have been written, so a repeated request is refused. Atomic writes do better: see [`transactional`].
 //!
 //! The topic is read with its uncommitted records, so that an open transaction does not delay other keys.
+//!
+//! A table in memory would fail when clients retry on another node.
 
 mod clock;
 mod table;
@@ -32,7 +34,7 @@ use clock::{Clock, Now};
 use table::{Entry, Hash, Stage, Table};
 pub(crate) use transactional::TransactionalKey;
 
-pub(crate) const HEADER: &str = "idempotency-key";
+pub const HEADER: &str = "idempotency-key";
 pub(crate) const REPLAYED_HEADER: &str = "idempotent-replayed";
 pub(crate) const TOPIC: &str = "__millstream_requests";
 const KEY_BYTES_MAX: usize = 255;
@@ -45,7 +47,7 @@ const CLAIM_MILLIS_MAX: i64 = 105_000;
 const RESPONSE_BYTES_MAX: u64 = 32 << 20;
 
 /// What this node has read of the topic. It reads only on behalf of requests with a key.
-pub(crate) struct IdempotencyKeys {
+pub struct IdempotencyKeys {
     client: Client,
     producer: Producer,
     known: Mutex<Known>,
@@ -68,7 +70,7 @@ impl IdempotencyKeys {
 
     /// Runs `write` if this is the first request with its key. Otherwise returns the first one's response.
     /// `content` is everything that determines the records.
-    pub(crate) async fn once(
+    pub async fn once(
         self: &Arc<Self>,
         context: &CallContext,
         topic: &TopicName,
@@ -120,10 +122,10 @@ struct KeyedRequest {
 }
 
 /// The status and JSON of a request that wrote records.
-pub(crate) struct Answer(pub(crate) StatusCode, pub(crate) Vec<u8>);
+pub struct Answer(pub StatusCode, pub Vec<u8>);
 
 /// Returns the request's key, if it has one. The IETF draft puts it in quotes, and most clients do not.
-pub(crate) fn key_of(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+pub fn key_of(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     let mut values = headers.get_all(HEADER).iter();
     let Some(value) = values.next() else { return Ok(None) };
     let key = value.to_str().unwrap_or_default().trim_matches('"');

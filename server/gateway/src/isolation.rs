@@ -8,13 +8,13 @@ use utoipa::ToSchema;
 /// `read_uncommitted` returns all records.
 #[derive(Clone, Copy, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum IsolationLevel {
+pub enum IsolationLevel {
     #[default]
     ReadCommitted,
     ReadUncommitted,
 }
 
-pub(crate) fn isolation(wanted: Option<IsolationLevel>) -> Isolation {
+pub fn isolation(wanted: Option<IsolationLevel>) -> Isolation {
     match wanted.unwrap_or_default() {
         IsolationLevel::ReadCommitted => Isolation::ReadCommitted,
         IsolationLevel::ReadUncommitted => Isolation::ReadUncommitted,

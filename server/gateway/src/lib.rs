@@ -1,76 +1,60 @@
-//! The HTTP API for topics, records, groups and plugins. Its OpenAPI document is generated from the routes.
+//! The HTTP server, its logins, and the routes that write and read records. `management-api` and `confluent-api` add their routes to it.
 //!
 //! All cluster access goes through [`client::Client`], so the gateway works with an in-process node or any Kafka
 //! cluster and depends on neither the broker nor the log. Modules and deployments belong to [`processors`].
 //! [`Limits`] and named constants bound the cost of a request.
 
-#![cfg_attr(
-    not(test),
-    allow(
-        dead_code,
-        unused_imports,
-        reason = "some types only describe the API; the test build uses them and checks these lints"
-    )
-)]
-
-#[cfg(not(test))]
-extern crate schema_attributes as utoipa;
-
 mod accepted;
-mod authentication;
-mod base_url;
-mod bodies;
-mod compaction;
+pub mod authentication;
+pub mod base_url;
+pub mod bodies;
+pub mod compaction;
 mod compression;
-mod consumers;
+pub mod consumers;
 mod cors;
 mod csv;
 mod cursor;
-mod decoded;
+pub mod decoded;
 mod dry_run;
-mod fields;
-mod format;
+pub mod fields;
+pub mod format;
 mod gateway;
-mod guard;
+pub mod guard;
 mod hosts;
-mod idempotency;
-mod isolation;
+pub mod idempotency;
+pub mod isolation;
 mod latest;
-mod matching;
-mod merged_logs;
-mod metrics;
-mod openapi;
+pub mod matching;
+pub mod merged_logs;
+pub mod metrics;
+pub mod openapi;
 mod parked;
-mod problem;
+pub mod problem;
 mod producer_pool;
-mod read;
+pub mod read;
 mod receipt;
-mod response_memory;
-mod rest_proxy_errors;
-mod routes;
-mod schema_access;
-mod schema_reading;
-mod schema_writing;
+pub mod response_memory;
+pub mod rest_proxy_errors;
+pub mod routes;
+pub mod schema_access;
+pub mod schema_reading;
+pub mod schema_writing;
 mod search;
 mod server;
-mod shutdown;
-mod stream_permit;
-mod streaming_produce;
-mod task_state;
+pub mod shutdown;
+pub mod stream_permit;
+pub mod streaming_produce;
 mod topic_rules;
 mod web_ui;
 
-#[cfg(test)]
-mod fake_node;
-#[cfg(test)]
-mod native_host;
+#[cfg(any(test, feature = "testing"))]
+pub mod fake_node;
 
 pub use authentication::Logins;
 pub use authentication::provider_documents::fetch_provider_document;
 pub use authentication::sign_on::SignOn;
-pub use compaction::{Compaction, CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
-pub use gateway::{Build, Figures, GatewayParts, Limits, Readiness};
+pub use compaction::Compaction;
+pub use gateway::{Build, Figures, Gateway, GatewayParts, Limits, Readiness, Shared};
 pub use hosts::AllowedHosts;
 pub use metrics::{Figure, OTHER};
-pub use routes::{ManagementRoutes, Route, Rule};
 pub use server::{Listener, ProbeParts, Server, serve};

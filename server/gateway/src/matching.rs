@@ -13,16 +13,16 @@ pub(crate) const WINDOW_HEADERS: [&str; 2] = ["window.start", "window.end"];
 
 /// A result and where it was read.
 #[derive(Debug)]
-pub(crate) struct OutputRecord {
+pub struct OutputRecord {
     /// The index of the processor's output.
-    pub(crate) output: usize,
-    pub(crate) partition: TopicPartition,
-    pub(crate) record: Record,
+    pub output: usize,
+    pub partition: TopicPartition,
+    pub record: Record,
 }
 
 /// The fate of one result, or of two partners.
 #[derive(Debug)]
-pub(crate) enum Pair<'a> {
+pub enum Pair<'a> {
     Same,
     /// The processor's result and the shadow's.
     Changed(&'a OutputRecord, &'a OutputRecord),
@@ -36,7 +36,7 @@ type Identity<'a> = (Timestamp, usize, Option<&'a Bytes>, [Option<&'a Bytes>; 2]
 type Content<'a> = (Option<&'a Bytes>, Vec<(&'a Bytes, Option<&'a Bytes>)>);
 
 /// Reports every result once, in the order of their timestamps.
-pub(crate) fn pair<'a>(primary: &'a [OutputRecord], shadow: &'a [OutputRecord], mut report: impl FnMut(Pair<'a>)) {
+pub fn pair<'a>(primary: &'a [OutputRecord], shadow: &'a [OutputRecord], mut report: impl FnMut(Pair<'a>)) {
     let mut groups: BTreeMap<Identity<'a>, [Vec<&'a OutputRecord>; 2]> = BTreeMap::new();
     for (side, results) in [primary, shadow].into_iter().enumerate() {
         for result in results {
@@ -71,12 +71,12 @@ pub(crate) fn window_of(record: &Record) -> [Option<&Bytes>; 2] {
 }
 
 impl OutputRecord {
-    pub(crate) fn window(&self) -> [Option<&Bytes>; 2] {
+    pub fn window(&self) -> [Option<&Bytes>; 2] {
         window_of(&self.record)
     }
 
     /// The names of the headers whose values differ from those of `other`, sorted.
-    pub(crate) fn changed_headers<'a>(&'a self, other: &'a OutputRecord) -> impl Iterator<Item = &'a Bytes> {
+    pub fn changed_headers<'a>(&'a self, other: &'a OutputRecord) -> impl Iterator<Item = &'a Bytes> {
         let mut values: BTreeMap<&Bytes, [Vec<Option<&Bytes>>; 2]> = BTreeMap::new();
         for (side, result) in [self, other].into_iter().enumerate() {
             for header in &result.record.headers {

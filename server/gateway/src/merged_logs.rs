@@ -4,12 +4,11 @@
 //! times, so one number is enough to continue reading. A gap in a broker's numbers stays a gap. On a single broker, the numbers
 //! are therefore those of its own log.
 
-mod entries;
-
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use api::processor_logs::{LogEntries, ProcessorLogEntry};
 use axum::http::{Request, StatusCode};
 use bytes::Bytes;
 use client::CallContext;
@@ -21,7 +20,6 @@ use plugin::logs::{KEPT_BYTES_MAX, KEPT_ENTRIES_MAX, Logs};
 use crate::consumers::Forwarded;
 use crate::gateway::Shared;
 use crate::problem::Problem;
-pub(crate) use entries::{LogEntries, LogLevel, ProcessorLogEntry};
 
 /// The merged log that was read least recently makes room. It is built again at its next read.
 const MERGED_LOGS_MAX: usize = 64;
@@ -30,7 +28,7 @@ const BROKER_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The merged logs of this node, each with this node's own log of the deployment. The last was read most recently.
 #[derive(Default)]
-pub(crate) struct MergedLogs(Mutex<Vec<(Weak<Logs>, SharedLog)>>);
+pub struct MergedLogs(Mutex<Vec<(Weak<Logs>, SharedLog)>>);
 
 type SharedLog = Arc<Mutex<MergedLog>>;
 
@@ -59,7 +57,7 @@ struct Fetched {
 
 impl MergedLogs {
     /// Returns up to `limit` entries from `from` on, or without `from` the newest ones. `own` is this node's log.
-    pub(crate) async fn read(
+    pub async fn read(
         &self,
         gateway: &Shared,
         caller: &CallContext,

@@ -171,7 +171,7 @@ fn memory_figures() -> Vec<Figure> {
 }
 
 /// `status` counts in KiB, whatever the size of a page is. Only Linux has it.
-pub(crate) fn resident_bytes() -> Option<f64> {
+pub fn resident_bytes() -> Option<f64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(size.strip_suffix("kB")?.trim().parse::<f64>().ok()? * 1024.0)

@@ -1,14 +1,11 @@
 //! The committed OpenAPI document. `cargo xtask openapi` generates it from the routes.
 
-#[cfg(test)]
-mod generated;
-
 use std::sync::LazyLock;
 
 use axum::http::Method;
 use serde_json::Value;
 
-pub(crate) const DOCUMENT: &str = include_str!("../../../openapi/millstream.json");
+pub const DOCUMENT: &str = include_str!("../../../openapi/millstream.json");
 
 /// The path, method and name of each query parameter.
 static QUERY_PARAMETERS: LazyLock<Vec<[String; 3]>> = LazyLock::new(|| {

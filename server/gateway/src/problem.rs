@@ -5,6 +5,7 @@
 
 mod ingestion;
 
+use api::pipeline_plans::PipelineError;
 use axum::Extension;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
@@ -20,18 +21,18 @@ use utoipa::ToSchema;
 
 use crate::{consumers, read};
 
-pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
+pub const PROBLEM_JSON: &str = "application/problem+json";
 /// Seconds that a client should wait before retrying.
 const RETRY_AFTER_SECONDS: &str = "1";
 
 /// A request error.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub(crate) struct Problem(Box<Document>);
+pub struct Problem(Box<Document>);
 
 /// An error response (RFC 9457).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
 #[schema(as = Problem)]
-pub(crate) struct Document {
+pub struct Document {
     /// Always `about:blank`. Use `code` to identify the error.
     #[serde(rename = "type")]
     kind: &'static str,
@@ -82,27 +83,12 @@ pub(crate) struct Document {
     pipeline_errors: Vec<PipelineError>,
 }
 
-/// A mistake in the text of a pipeline.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
-pub(crate) struct PipelineError {
-    /// From 1.
-    line: usize,
-    /// From 1.
-    column: usize,
-    message: String,
-    /// What the line should probably be.
-    #[schema(required)]
-    corrected_line: Option<String>,
-}
-
-impl From<FileError> for PipelineError {
-    fn from(error: FileError) -> Self {
-        PipelineError {
-            line: error.line,
-            column: error.column,
-            message: error.message,
-            corrected_line: error.corrected_line,
-        }
+pub fn pipeline_error(error: FileError) -> PipelineError {
+    PipelineError {
+        line: error.line,
+        column: error.column,
+        message: error.message,
+        corrected_line: error.corrected_line,
     }
 }
 
@@ -118,10 +104,10 @@ pub(crate) struct IndexedError {
 
 /// The reason a record was not acknowledged.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, ToSchema)]
-pub(crate) struct RecordProblem {
+pub struct RecordProblem {
     #[schema(value_type = String)]
     pub(crate) code: Code,
-    pub(crate) detail: String,
+    pub detail: String,
     /// With `invalid_for_schema`: the path of the field that does not fit, such as `legs[2].km`. Empty for the whole key or value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) field: Option<String>,
@@ -139,7 +125,7 @@ pub(crate) struct RecordProblem {
 
 /// A stable error code: specific to the HTTP API, or a Kafka error name in lowercase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Code {
+pub enum Code {
     Own(&'static str),
     Kafka(ErrorCode),
     Registry(schemas::store::Code),
@@ -156,7 +142,7 @@ impl Serialize for Code {
 }
 
 impl Problem {
-    pub(crate) fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Self {
         Problem(Box::new(Document {
             kind: "about:blank",
             title: status.canonical_reason().unwrap_or("Error"),
@@ -178,35 +164,35 @@ impl Problem {
         }))
     }
 
-    pub(crate) fn not_found(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn not_found(code: &'static str, detail: impl Into<String>) -> Self {
         Problem::new(StatusCode::NOT_FOUND, code, detail)
     }
 
-    pub(crate) fn conflict(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn conflict(code: &'static str, detail: impl Into<String>) -> Self {
         Problem::new(StatusCode::CONFLICT, code, detail)
     }
 
-    pub(crate) fn unprocessable(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn unprocessable(code: &'static str, detail: impl Into<String>) -> Self {
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, code, detail)
     }
 
     /// A temporary failure, which the client may retry.
-    pub(crate) fn unavailable(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn unavailable(code: &'static str, detail: impl Into<String>) -> Self {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, detail).retryable()
     }
 
     /// An invalid parameter or field.
-    pub(crate) fn invalid(detail: impl Into<String>) -> Self {
+    pub fn invalid(detail: impl Into<String>) -> Self {
         Problem::new(StatusCode::BAD_REQUEST, "invalid_request", detail)
     }
 
     /// An invalid field in the request body.
-    pub(crate) fn field(name: &str, reason: impl AsRef<str>) -> Self {
+    pub fn field(name: &str, reason: impl AsRef<str>) -> Self {
         let detail = format!("`{name}`: {}", reason.as_ref());
         Problem::unprocessable("invalid_field", detail).of_field(name)
     }
 
-    pub(crate) fn of_field(mut self, name: &str) -> Self {
+    pub fn of_field(mut self, name: &str) -> Self {
         self.0.field = Some(name.to_owned());
         self
     }
@@ -260,7 +246,7 @@ impl Problem {
     }
 
     /// The problem for an error response from the framework.
-    pub(crate) fn of_status(status: StatusCode, detail: String) -> Self {
+    pub fn of_status(status: StatusCode, detail: String) -> Self {
         let code = match status {
             StatusCode::NOT_FOUND => "route_not_found",
             StatusCode::METHOD_NOT_ALLOWED => "method_not_allowed",
@@ -285,12 +271,12 @@ impl Problem {
         StatusCode::from_u16(self.0.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
 
-    pub(crate) fn code(&self) -> Code {
+    pub fn code(&self) -> Code {
         self.0.code
     }
 
     /// The text that is logged for server errors.
-    pub(crate) fn detail(&self) -> &str {
+    pub fn detail(&self) -> &str {
         &self.0.detail
     }
 
@@ -463,7 +449,7 @@ impl RecordProblem {
     }
 
     /// The record is invalid.
-    pub(crate) fn invalid(detail: impl Into<String>) -> Self {
+    pub fn invalid(detail: impl Into<String>) -> Self {
         RecordProblem::refused("invalid_record", detail)
     }
 
@@ -530,7 +516,7 @@ impl From<processors::Error> for Problem {
             Error::TopicPlugin { field, cause } => return Problem::from(cause).of_field(field),
             Error::InvalidPipeline(errors) => {
                 let mut problem = Problem::unprocessable("invalid_pipeline", detail);
-                problem.0.pipeline_errors = errors.into_iter().map(PipelineError::from).collect();
+                problem.0.pipeline_errors = errors.into_iter().map(pipeline_error).collect();
                 return problem;
             }
             Error::RedriveIncomplete { cause, .. } => {

@@ -25,7 +25,7 @@ use crate::cursor::{self, Epochs, PARTITIONS_MAX, Positions, TopicMark, number};
 use crate::response_memory;
 use crate::shutdown::stopped;
 pub(crate) use error::Error;
-pub(crate) use fetch_memory::{FetchMemory, within_budget};
+pub use fetch_memory::{FetchMemory, within_budget};
 
 /// Maximum reads that collect records concurrently.
 const READS_MAX: usize = 16;
@@ -52,7 +52,7 @@ const OFFLINE_NAMED_MAX: usize = 10;
 
 /// The start position of a read.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum From {
+pub enum From {
     Earliest,
     Latest,
     Offset(Offset),
@@ -85,7 +85,7 @@ pub(crate) fn parse_time(time: &str) -> Option<Timestamp> {
 
 /// A reader's positions, and whether it reads all partitions of the topic.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Cursor {
+pub struct Cursor {
     pub(crate) all: bool,
     pub(crate) positions: Positions,
     pub(crate) epochs: Epochs,
@@ -141,7 +141,7 @@ pub(crate) struct RecordPage {
 }
 
 /// The partitions that a read covers.
-pub(crate) struct Selected {
+pub struct Selected {
     pub(crate) topic_id: TopicId,
     /// Whether they are all partitions of the topic.
     pub(crate) all: bool,
@@ -161,7 +161,7 @@ impl Selected {
 }
 
 /// Reads a topic on behalf of a caller.
-pub(crate) struct Reader<'a> {
+pub struct Reader<'a> {
     pub(crate) reads: &'a Reads,
     pub(crate) context: &'a CallContext,
     pub(crate) topic: &'a TopicName,
@@ -169,11 +169,11 @@ pub(crate) struct Reader<'a> {
 }
 
 /// What all reads of a node share.
-pub(crate) struct Reads {
+pub struct Reads {
     client: Client,
     monitor: Arc<Monitor>,
     /// Held while records are collected.
-    pub(crate) turns: Turns,
+    pub turns: Turns,
     /// The same for queues. They can wait for a coordinator, which must not delay other reads.
     pub(crate) queue_turns: Turns,
     pub(crate) queue_watchers: SubjectLimit,
@@ -203,7 +203,7 @@ impl Reads {
 
 impl<'a> Reader<'a> {
     /// A reader of committed records.
-    pub(crate) fn new(reads: &'a Reads, context: &'a CallContext, topic: &'a TopicName) -> Self {
+    pub fn new(reads: &'a Reads, context: &'a CallContext, topic: &'a TopicName) -> Self {
         Reader {
             reads,
             context,
@@ -233,7 +233,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the partitions of a read that needs all of them.
-    pub(crate) async fn select(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Error> {
+    pub async fn select(&self, only: Option<PartitionIndex>, from: &From) -> Result<Selected, Error> {
         let selected = self.select_online(only, from).await?;
         self.check_none_offline(&selected.offline)?;
         Ok(selected)

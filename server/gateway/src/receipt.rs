@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// An extension of a response. The server keeps it until the connection's next request.
 #[derive(Clone, Default)]
-pub(crate) struct Receipt(Arc<Watched>);
+pub struct Receipt(Arc<Watched>);
 
 #[derive(Default)]
 struct Watched {

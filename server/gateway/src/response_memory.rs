@@ -61,7 +61,7 @@ struct ChargedPiece {
 }
 
 /// How many of `wanted_bytes` of records a page should have now.
-pub(crate) fn page_bytes(wanted_bytes: usize) -> usize {
+pub fn page_bytes(wanted_bytes: usize) -> usize {
     let share = account().charge(0).fair_bytes() / PAGES_PER_SHARE;
     share.max(PAGE_BYTES_MIN).min(wanted_bytes)
 }

@@ -10,12 +10,12 @@ use utoipa::ToSchema;
 
 use crate::problem::{Code, Problem, RecordProblem, retry_after};
 
-pub(crate) const V2_JSON: &str = "application/vnd.kafka.v2+json";
-pub(crate) const REGISTRY_JSON: &str = "application/vnd.schemaregistry.v1+json";
+pub const V2_JSON: &str = "application/vnd.kafka.v2+json";
+pub const REGISTRY_JSON: &str = "application/vnd.schemaregistry.v1+json";
 
 /// A version of the REST Proxy API, or the registry's API.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Version {
+pub enum Version {
     V2,
     V3,
     Registry,
@@ -24,19 +24,19 @@ pub(crate) enum Version {
 /// An error of the schema registry.
 #[derive(Serialize, ToSchema)]
 #[schema(as = RegistryError)]
-pub(crate) struct ErrorDocument {
+pub struct ErrorDocument {
     /// An HTTP status, alone or followed by two digits.
-    pub(crate) error_code: u16,
-    pub(crate) message: String,
+    pub error_code: u16,
+    pub message: String,
     /// The record may have been written despite the error.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schema(ignore)]
-    pub(crate) outcome_open: bool,
+    pub outcome_open: bool,
 }
 
 impl Version {
     /// The API that a path belongs to, whether or not it has a route.
-    pub(crate) fn of(method: &Method, path: &str) -> Option<Self> {
+    pub fn of(method: &Method, path: &str) -> Option<Self> {
         match path.split('/').nth(1)? {
             "topics" | "consumers" | "brokers" => Some(Version::V2),
             "v3" | "kafka" => Some(Version::V3),
@@ -58,7 +58,7 @@ impl Version {
         (status, content_type, retry_after(status), Json(document)).into_response()
     }
 
-    pub(crate) fn document(self, problem: &Problem) -> ErrorDocument {
+    pub fn document(self, problem: &Problem) -> ErrorDocument {
         ErrorDocument {
             error_code: self.number(problem.code()).unwrap_or(problem.status().as_u16()),
             message: problem.detail().to_owned(),
@@ -66,7 +66,7 @@ impl Version {
         }
     }
 
-    pub(crate) fn record_document(self, problem: RecordProblem) -> ErrorDocument {
+    pub fn record_document(self, problem: RecordProblem) -> ErrorDocument {
         let error_code = match (self, problem.code) {
             // Clients of v2 know two codes for a record.
             (Version::V2, _) if problem.retryable => 50003,

@@ -9,7 +9,7 @@ use crate::problem::Problem;
 
 /// A caller of the registry.
 #[derive(Clone)]
-pub(crate) struct SchemaUser {
+pub struct SchemaUser {
     authorizer: Authorizer,
     caller: CallContext,
 }
@@ -23,14 +23,14 @@ pub(crate) fn subject_right(operation: Operation, subject: &str) -> Option<(Oper
 }
 
 impl SchemaUser {
-    pub(crate) fn new(client: &client::Client, caller: &CallContext) -> Self {
+    pub fn new(client: &client::Client, caller: &CallContext) -> Self {
         SchemaUser {
             authorizer: client.authorizer().clone(),
             caller: caller.clone(),
         }
     }
 
-    pub(crate) fn check(&self, operation: Operation, subject: &str) -> Result<(), Problem> {
+    pub fn check(&self, operation: Operation, subject: &str) -> Result<(), Problem> {
         let right = subject_right(operation, subject).filter(|_| !self.authorizer.allows_all(&self.caller));
         let checked = right.map_or(Ok(()), |(operation, resource)| {
             self.authorizer.check(&self.caller, operation, resource)
@@ -39,13 +39,13 @@ impl SchemaUser {
     }
 
     /// Whether a list shows the subject.
-    pub(crate) fn sees(&self, subject: &str) -> bool {
+    pub fn sees(&self, subject: &str) -> bool {
         self.authorizer
             .allows(&self.caller, Operation::Describe, Resource::Topic(topic_of(subject)))
     }
 
     /// The reader of a schema also needs those that it references.
-    pub(crate) fn check_version(&self, store: &Store, version: &Version) -> Result<(), Problem> {
+    pub fn check_version(&self, store: &Store, version: &Version) -> Result<(), Problem> {
         if self.has_right_to(store, version) {
             Ok(())
         } else {
@@ -54,7 +54,7 @@ impl SchemaUser {
     }
 
     /// A reference would otherwise give its author the right to read any schema.
-    pub(crate) fn check_references(&self, store: &Store, subject: &str, candidate: &Candidate) -> Result<(), Problem> {
+    pub fn check_references(&self, store: &Store, subject: &str, candidate: &Candidate) -> Result<(), Problem> {
         let mut found = store.referenced_by(subject, candidate).zip(&candidate.references);
         found.try_for_each(|(version, reference)| match version {
             Ok(version) => self.check_version(store, version),
@@ -63,7 +63,7 @@ impl SchemaUser {
     }
 
     /// The version by which the caller may read a schema. That of `subject` comes first, and then a live one.
-    pub(crate) fn find<'a>(&self, store: &'a Store, key: SchemaKey, subject: &str) -> Result<&'a Version, Problem> {
+    pub fn find<'a>(&self, store: &'a Store, key: SchemaKey, subject: &str) -> Result<&'a Version, Problem> {
         let holders = || store.holders(key, subject);
         let first = holders()
             .next()
@@ -96,7 +96,7 @@ impl SchemaUser {
     }
 
     /// Like [`SchemaUser::find`], for a store that may lack the latest changes. It records no denial, because the right may be about to come.
-    pub(crate) fn find_settled<'a>(&self, store: &'a Store, key: SchemaKey, subject: &str) -> Option<&'a Version> {
+    pub fn find_settled<'a>(&self, store: &'a Store, key: SchemaKey, subject: &str) -> Option<&'a Version> {
         let is_allowed = store.holders(key, subject).any(|it| self.has_right_to(store, it));
         is_allowed.then(|| self.find(store, key, subject).ok())?
     }

@@ -26,21 +26,21 @@ const PAGE_BYTES_MAX: usize = 64 << 20;
 /// The schema of a key or value. A write needs only some of the fields, and uses the latest version of the topic's subject by default.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RecordSchema {
-    pub(crate) id: Option<i32>,
-    pub(crate) subject: Option<String>,
-    pub(crate) version: Option<i32>,
+pub struct RecordSchema {
+    pub id: Option<i32>,
+    pub subject: Option<String>,
+    pub version: Option<i32>,
     /// The full name of a Protobuf message. A write uses the file's first by default.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) message: Option<String>,
+    pub message: Option<String>,
 }
 
 /// How records are decoded.
 #[derive(Clone, Copy)]
-pub(crate) struct Decoding {
-    pub(crate) style: Style,
+pub struct Decoding {
+    pub style: Style,
     /// A record is left alone unless its JSON would be encoded to the same bytes.
-    pub(crate) is_exact: bool,
+    pub is_exact: bool,
 }
 
 /// The schemas that one part of some records names.
@@ -230,7 +230,7 @@ impl Decoders {
 }
 
 /// Parsing can take a while, so it does not run on an async thread.
-pub(crate) async fn parsed(source: Source) -> Result<Arc<Schema>, Problem> {
+pub async fn parsed(source: Source) -> Result<Arc<Schema>, Problem> {
     match source.known() {
         Some(known) => Ok(known?),
         None => Ok(tokio::task::spawn_blocking(move || source.schema()).await??),

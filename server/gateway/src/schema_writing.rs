@@ -24,23 +24,23 @@ const ENCODED_BYTES_MAX: usize = 64 << 20;
 
 /// Which schema a request wants for a key or a value.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Choice {
-    pub(crate) named: RecordSchema,
+pub struct Choice {
+    pub named: RecordSchema,
     /// The rest is for the REST Proxy. A text is registered if it is new.
-    pub(crate) text: Option<Arc<str>>,
-    pub(crate) format: Option<Format>,
+    pub text: Option<Arc<str>>,
+    pub format: Option<Format>,
     /// What comes before the record's name in the subject, if the strategy uses that name.
-    pub(crate) subject_prefix: Option<String>,
+    pub subject_prefix: Option<String>,
 }
 
 /// A part of the record at this index, which still holds its JSON.
-pub(crate) struct Pending {
-    pub(crate) index: usize,
-    pub(crate) part: Part,
-    pub(crate) choice: Choice,
+pub struct Pending {
+    pub index: usize,
+    pub part: Part,
+    pub choice: Choice,
 }
 
-pub(crate) struct Encoder<'a> {
+pub struct Encoder<'a> {
     gateway: &'a Shared,
     user: SchemaUser,
     topic: &'a TopicName,
@@ -50,7 +50,7 @@ pub(crate) struct Encoder<'a> {
 type Chosen = (Version, Arc<Schema>);
 
 impl<'a> Encoder<'a> {
-    pub(crate) fn new(gateway: &'a Shared, caller: &CallContext, topic: &'a TopicName, style: Style) -> Self {
+    pub fn new(gateway: &'a Shared, caller: &CallContext, topic: &'a TopicName, style: Style) -> Self {
         Encoder {
             gateway,
             user: SchemaUser::new(&gateway.client, caller),
@@ -63,7 +63,7 @@ impl<'a> Encoder<'a> {
     ///
     /// # Errors
     /// If the registry cannot be read. No record may be written then, or a retry would change their order.
-    pub(crate) async fn encode(
+    pub async fn encode(
         &self,
         pending: Vec<Pending>,
         records: &mut [Drafted],
@@ -133,7 +133,7 @@ impl<'a> Encoder<'a> {
         Ok(versions.collect())
     }
 
-    pub(crate) async fn choose(&self, part: Part, choice: &Choice) -> Result<Chosen, Problem> {
+    pub async fn choose(&self, part: Part, choice: &Choice) -> Result<Chosen, Problem> {
         let registry = &self.gateway.plugins.registry;
         let usual = choice
             .named

@@ -37,7 +37,7 @@ use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::guard::ConnectionEnds;
 use crate::receipt::Receipt;
 use crate::response_memory::Unsent;
-use crate::routes::{self, ManagementRoutes};
+use crate::routes::{self, Route};
 use crate::shutdown::stopped;
 pub use probes::ProbeParts;
 use probes::Probes;
@@ -74,7 +74,12 @@ pub struct Listener {
 ///
 /// # Errors
 /// If a listener's address cannot be read.
-pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch::Receiver<bool>) -> io::Result<()> {
+pub async fn serve(
+    listeners: Vec<TcpListener>,
+    parts: GatewayParts,
+    routes: &[Route],
+    stop: watch::Receiver<bool>,
+) -> io::Result<()> {
     let probes = ProbeParts {
         is_broker: true,
         build: parts.build.clone(),
@@ -91,7 +96,7 @@ pub async fn serve(listeners: Vec<TcpListener>, parts: GatewayParts, stop: watch
         gate: gate.clone(),
     });
     let mut server = Server::start(listeners.collect(), probes, stop)?;
-    server.open(parts, ManagementRoutes::compile_here());
+    server.open(parts, routes);
     server.stopped().await;
     Ok(())
 }
@@ -142,8 +147,8 @@ impl Server {
         Ok(Server { front, stop, tasks })
     }
 
-    /// Serves the whole API from now on, also on the connections that are open.
-    pub fn open(&mut self, parts: GatewayParts, management: ManagementRoutes) {
+    /// Serves these routes from now on, also on the connections that are open.
+    pub fn open(&mut self, parts: GatewayParts, routes: &[Route]) {
         if self.tasks.is_empty() {
             return;
         }
@@ -153,7 +158,7 @@ impl Server {
             self.stop.clone(),
         ));
         self.open_logins(&gateway);
-        let router = routes::router(&gateway, management);
+        let router = routes::router(&gateway, routes);
         self.front.api.send_replace(Some((gateway.clone(), router)));
         let (recovering, mut stop) = (gateway.clone(), self.stop.clone());
         self.tasks.spawn(async move {

@@ -3,7 +3,7 @@
 use tokio::sync::watch;
 
 /// Resolves at shutdown.
-pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
+pub async fn stopped(stop: &mut watch::Receiver<bool>) {
     // A dropped sender also means shutdown.
     let _ = stop.wait_for(|stop| *stop).await;
 }

@@ -6,13 +6,13 @@ use crate::gateway::Gateway;
 use crate::problem::Problem;
 
 /// A permit for one stream, counted in the metrics while it is held.
-pub(crate) struct StreamPermit {
-    pub(crate) gateway: Gateway,
+pub struct StreamPermit {
+    pub gateway: Gateway,
     _permit: OwnedSemaphorePermit,
 }
 
 impl StreamPermit {
-    pub(crate) fn new(gateway: Gateway) -> Result<Self, Problem> {
+    pub fn new(gateway: Gateway) -> Result<Self, Problem> {
         let permit = gateway.streams.clone().try_acquire_owned().map_err(|_| {
             let detail = "too many streams are open; retry later";
             Problem::unavailable("overloaded", detail)

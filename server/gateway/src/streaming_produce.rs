@@ -29,7 +29,7 @@ use crate::gateway::Gateway;
 use crate::problem::{Problem, RecordProblem, retry_after};
 use crate::shutdown::stopped;
 use crate::stream_permit::StreamPermit;
-pub(crate) use status::Begin;
+pub use status::Begin;
 use status::{PendingStatus, SILENCE_MAX};
 
 const BATCH_RECORDS_MAX: usize = 5_000;
@@ -39,11 +39,11 @@ const REPORTS_QUEUED_MAX: usize = 2;
 const REPORTS_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// A record that is ready to be produced, or why it is refused.
-pub(crate) type Drafted = Result<ProduceRecord, RecordProblem>;
-pub(crate) type Settled = Result<Acknowledged, RecordProblem>;
+pub type Drafted = Result<ProduceRecord, RecordProblem>;
+pub type Settled = Result<Acknowledged, RecordProblem>;
 
 /// The format of a stream's records and reports.
-pub(crate) trait Codec: Send + 'static {
+pub trait Codec: Send + 'static {
     /// What the report needs to know about its record.
     type Note: Send;
 
@@ -64,7 +64,7 @@ pub(crate) trait Codec: Send + 'static {
 
 /// Starts the stream. Responds no earlier than with the first report, because some clients and proxies stop sending when a
 /// response begins.
-pub(crate) async fn respond(
+pub async fn respond(
     gateway: &Gateway,
     caller: &CallContext,
     topic: TopicName,
@@ -99,11 +99,7 @@ pub(crate) async fn respond(
 }
 
 /// Produces the valid records. Returns the outcomes of all, in order.
-pub(crate) async fn send(
-    producer: &Producer,
-    topic: &TopicName,
-    drafts: Vec<Drafted>,
-) -> Result<Vec<Settled>, Problem> {
+pub async fn send(producer: &Producer, topic: &TopicName, drafts: Vec<Drafted>) -> Result<Vec<Settled>, Problem> {
     let mut valid = Vec::with_capacity(drafts.len());
     let drafts = drafts.into_iter();
     let checks: Vec<Result<(), RecordProblem>> = drafts.map(|draft| draft.map(|record| valid.push(record))).collect();

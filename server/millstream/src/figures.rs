@@ -4,8 +4,9 @@ mod traffic;
 
 use std::sync::Arc;
 
+use api::compaction::{CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
 use broker::{ReplicationFigures, Workers};
-use gateway::{Compaction, CompactionBacklog, CompactionRound, CompactionState, Figure, Figures, PartitionCompaction};
+use gateway::{Compaction, Figure, Figures};
 use network::ListenerMetrics;
 use quorum::ControllerHandle;
 

@@ -1,8 +1,5 @@
 //! The statistics of a cluster. [`Monitor`] takes samples through [`client`], and [`stats`] turns them into rates, lag and faults.
 
-#[cfg(not(feature = "testing"))]
-extern crate schema_attributes as utoipa;
-
 pub mod cluster_documents;
 mod history_file;
 pub mod lookups;

@@ -1,4 +1,6 @@
 //! Asks the leaders what [`Markers`](crate::stats::markers::Markers) wants to know. The next sample goes on with what is left.
+//!
+//! It reads the batch headers of topics with transactions, because no request counts their markers.
 
 use std::time::Duration;
 

@@ -1,14 +1,11 @@
-//! The JSON documents about queues. The command line prints the same ones.
-//!
-//! A figure that is unknown is null, and so is each total that would include it.
+//! Makes the documents about queues, for the HTTP API and the command line.
 
 use std::collections::BTreeMap;
 
+use api::queues::{Queue, QueuePartition, QueueSettings};
 use client::admin::{ConfigResource, ConfigSource, OffsetSpec, ShareProgress};
 use client::{CallContext, Client, Error, Isolation};
 use model::{GroupId, Offset, TopicName};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 pub const LOCK_KEY: &str = "share.record.lock.duration.ms";
 pub const DELIVERY_LIMIT_KEY: &str = "share.delivery.count.limit";
@@ -17,152 +14,79 @@ pub const ISOLATION_KEY: &str = "share.isolation.level";
 pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
 pub const COPY_KEY: &str = "errors.deadletterqueue.copy.record.enable";
 
-/// A share group and its backlog in the topics that the caller may describe. A figure is null if it is unknown.
-#[derive(Serialize, ToSchema)]
-pub struct Queue {
-    pub group: String,
-    pub topics: Vec<String>,
-    /// The records that wait for a worker.
-    #[schema(required)]
-    pub waiting: Option<i64>,
-    /// If false, fewer may wait: `waiting` and `lag` also count transaction markers, and aborted and compacted records.
-    pub waiting_is_exact: bool,
-    /// The records that workers have locked.
-    #[schema(required)]
-    pub in_flight: Option<i64>,
-    /// The failed records that still have to be written to the dead-letter topic.
-    #[schema(required)]
-    pub awaiting_dead_letter: Option<i64>,
-    /// The sum of these three.
-    #[schema(required)]
-    pub lag: Option<i64>,
-    /// The records that the dead-letter topic holds now, whoever wrote them.
-    #[schema(required)]
-    pub dead_letter_topic_records: Option<i64>,
-    #[schema(required)]
-    pub settings: Option<QueueSettings>,
-    /// A list of queues omits them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub partitions: Vec<QueuePartition>,
+/// Reads what the cluster can tell, and the caller may see, of a share group that exists.
+pub async fn read_queue(client: &Client, context: &CallContext, id: &GroupId) -> Queue {
+    let progress = client.share_progress(context, id).await.unwrap_or_default();
+    let mut queue = queue_backlog(id, &progress);
+    queue.settings = read_settings(client, context, id).await.ok();
+    if let Some(topic) = queue.settings.as_ref().and_then(|it| it.dead_letter_topic.as_deref()) {
+        queue.dead_letter_topic_records = count_records(client, context, topic).await;
+    }
+    queue
 }
 
-/// A queue's backlog in one partition. A figure is null if it is unknown.
-#[derive(Serialize, ToSchema)]
-pub struct QueuePartition {
-    pub topic: String,
-    pub partition: i32,
-    /// All earlier records are finished.
-    #[schema(required)]
-    pub start_offset: Option<i64>,
-    #[schema(required)]
-    pub waiting: Option<i64>,
-    pub waiting_is_exact: bool,
-    #[schema(required)]
-    pub in_flight: Option<i64>,
-    #[schema(required)]
-    pub awaiting_dead_letter: Option<i64>,
-    #[schema(required)]
-    pub lag: Option<i64>,
-}
-
-/// The settings of a queue. Reading them needs DescribeConfigs on the group.
-#[derive(Serialize, ToSchema)]
-pub struct QueueSettings {
-    /// How long a received record stays locked.
-    #[schema(required)]
-    pub lock_ms: Option<i32>,
-    /// How often a record is delivered before it fails.
-    #[schema(required)]
-    pub delivery_limit: Option<i32>,
-    /// Where a new partition starts. If null, that is `earliest` over HTTP and `latest` for Kafka's share consumers.
-    #[schema(required)]
-    pub from: Option<String>,
-    #[schema(required)]
-    pub isolation_level: Option<String>,
-    /// If null, failed records are skipped.
-    #[schema(required)]
-    pub dead_letter_topic: Option<String>,
-    /// Whether a dead letter has the key, value and headers of its record.
-    pub copy_records: bool,
-}
-
-impl Queue {
-    /// Reads what the cluster can tell, and the caller may see, of a share group that exists.
-    pub async fn read(client: &Client, context: &CallContext, id: &GroupId) -> Self {
-        let progress = client.share_progress(context, id).await.unwrap_or_default();
-        let mut queue = Queue::of(id, &progress);
-        queue.settings = QueueSettings::read(client, context, id).await.ok();
-        if let Some(topic) = queue.settings.as_ref().and_then(|it| it.dead_letter_topic.as_deref()) {
-            queue.dead_letter_topic_records = count_records(client, context, topic).await;
+/// Only the backlog.
+#[must_use]
+pub fn queue_backlog(id: &GroupId, progress: &[ShareProgress]) -> Queue {
+    let partitions = Vec::from_iter(progress.iter().map(|row| {
+        // The two figures are not from the same moment.
+        let waiting = row
+            .lag
+            .zip(row.in_flight)
+            .map(|(lag, it)| (lag - it.locked - it.archiving).max(0));
+        let dense_from = row.in_flight.and_then(|it| it.dense_from);
+        QueuePartition {
+            topic: row.partition.topic.to_string(),
+            partition: row.partition.partition.get(),
+            start_offset: row.start.map(Offset::get),
+            waiting,
+            waiting_is_exact: waiting == Some(0)
+                || dense_from
+                    .zip(row.start)
+                    .is_some_and(|(from, start)| from <= start.get()),
+            in_flight: row.in_flight.map(|it| it.locked),
+            awaiting_dead_letter: row.in_flight.map(|it| it.archiving),
+            lag: row.lag,
         }
-        queue
-    }
-
-    /// Only the backlog.
-    #[must_use]
-    pub fn of(id: &GroupId, progress: &[ShareProgress]) -> Self {
-        let partitions = Vec::from_iter(progress.iter().map(|row| {
-            // The two figures are not from the same moment.
-            let waiting = row
-                .lag
-                .zip(row.in_flight)
-                .map(|(lag, it)| (lag - it.locked - it.archiving).max(0));
-            let dense_from = row.in_flight.and_then(|it| it.dense_from);
-            QueuePartition {
-                topic: row.partition.topic.to_string(),
-                partition: row.partition.partition.get(),
-                start_offset: row.start.map(Offset::get),
-                waiting,
-                waiting_is_exact: waiting == Some(0)
-                    || dense_from
-                        .zip(row.start)
-                        .is_some_and(|(from, start)| from <= start.get()),
-                in_flight: row.in_flight.map(|it| it.locked),
-                awaiting_dead_letter: row.in_flight.map(|it| it.archiving),
-                lag: row.lag,
-            }
-        }));
-        let total = |figure: fn(&QueuePartition) -> Option<i64>| {
-            partitions
-                .iter()
-                .map(figure)
-                .reduce(|sum, it| Some(sum?.saturating_add(it?)))?
-        };
-        let mut topics = Vec::from_iter(partitions.iter().map(|it| it.topic.clone()));
-        topics.dedup();
-        Queue {
-            group: id.to_string(),
-            topics,
-            waiting: total(|it| it.waiting),
-            waiting_is_exact: partitions.iter().all(|it| it.waiting_is_exact),
-            in_flight: total(|it| it.in_flight),
-            awaiting_dead_letter: total(|it| it.awaiting_dead_letter),
-            lag: total(|it| it.lag),
-            dead_letter_topic_records: None,
-            settings: None,
-            partitions,
-        }
+    }));
+    let total = |figure: fn(&QueuePartition) -> Option<i64>| {
+        partitions
+            .iter()
+            .map(figure)
+            .reduce(|sum, it| Some(sum?.saturating_add(it?)))?
+    };
+    let mut topics = Vec::from_iter(partitions.iter().map(|it| it.topic.clone()));
+    topics.dedup();
+    Queue {
+        group: id.to_string(),
+        topics,
+        waiting: total(|it| it.waiting),
+        waiting_is_exact: partitions.iter().all(|it| it.waiting_is_exact),
+        in_flight: total(|it| it.in_flight),
+        awaiting_dead_letter: total(|it| it.awaiting_dead_letter),
+        lag: total(|it| it.lag),
+        dead_letter_topic_records: None,
+        settings: None,
+        partitions,
     }
 }
 
-impl QueueSettings {
-    /// # Errors
-    /// See [`Client::describe_configs`].
-    pub async fn read(client: &Client, context: &CallContext, id: &GroupId) -> Result<Self, Error> {
-        let entries = client
-            .describe_configs(context, &ConfigResource::Group(id.clone()), None)
-            .await?;
-        let entry = |key: &str| entries.iter().find(|it| it.name == key);
-        let text = |key: &str| Some(entry(key)?.value.as_deref()?.trim().to_owned()).filter(|it| !it.is_empty());
-        Ok(QueueSettings {
-            lock_ms: text(LOCK_KEY).and_then(|it| it.parse().ok()),
-            delivery_limit: text(DELIVERY_LIMIT_KEY).and_then(|it| it.parse().ok()),
-            from: text(START_KEY).filter(|_| entry(START_KEY).is_some_and(|it| it.source == ConfigSource::Group)),
-            isolation_level: text(ISOLATION_KEY),
-            dead_letter_topic: text(DEAD_LETTER_TOPIC_KEY),
-            copy_records: text(COPY_KEY).is_some_and(|it| it.eq_ignore_ascii_case("true")),
-        })
-    }
+/// # Errors
+/// See [`Client::describe_configs`].
+pub async fn read_settings(client: &Client, context: &CallContext, id: &GroupId) -> Result<QueueSettings, Error> {
+    let entries = client
+        .describe_configs(context, &ConfigResource::Group(id.clone()), None)
+        .await?;
+    let entry = |key: &str| entries.iter().find(|it| it.name == key);
+    let text = |key: &str| Some(entry(key)?.value.as_deref()?.trim().to_owned()).filter(|it| !it.is_empty());
+    Ok(QueueSettings {
+        lock_ms: text(LOCK_KEY).and_then(|it| it.parse().ok()),
+        delivery_limit: text(DELIVERY_LIMIT_KEY).and_then(|it| it.parse().ok()),
+        from: text(START_KEY).filter(|_| entry(START_KEY).is_some_and(|it| it.source == ConfigSource::Group)),
+        isolation_level: text(ISOLATION_KEY),
+        dead_letter_topic: text(DEAD_LETTER_TOPIC_KEY),
+        copy_records: text(COPY_KEY).is_some_and(|it| it.eq_ignore_ascii_case("true")),
+    })
 }
 
 async fn count_records(client: &Client, context: &CallContext, topic: &str) -> Option<i64> {

@@ -23,12 +23,13 @@ mod waiting;
 
 use std::collections::BTreeMap;
 
+use api::transactions::OpenTransaction;
 use client::admin::ClusterSample;
 use deployment::running::ProcessorStatus;
 use model::{Monotonic, TopicPartition};
 use serde::{Deserialize, Serialize};
 
-use crate::transaction_documents::OpenTransaction;
+use crate::transaction_documents::open_transaction;
 use brokers::Brokers;
 use events::Events;
 use faults::Faults;
@@ -83,7 +84,7 @@ impl Stats {
         self.open_transactions.clear();
         for found in &sample.state.open_transactions {
             let of_partition = self.open_transactions.entry(found.partition.clone()).or_default();
-            of_partition.push(found.into());
+            of_partition.push(open_transaction(found));
         }
         self.topics.observe(sample, tick);
         self.groups.observe(sample, &mut self.topics, &mut self.events, tick);

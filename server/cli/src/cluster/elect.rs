@@ -2,7 +2,7 @@
 
 use clap::Args;
 use client::admin::Election;
-use monitor::cluster_documents::LeaderElections;
+use monitor::cluster_documents::leader_elections;
 use serde_json::json;
 
 use super::arguments::FilterArgs;
@@ -35,7 +35,7 @@ pub(super) async fn run(Session { client, context }: &Session, args: ElectArgs) 
         .elect_leaders(context, election, args.filter.selection().as_ref())
         .await?;
     if args.output.is_json() {
-        ignore_closed_pipe(print_json(&json!(LeaderElections::from(&elected))))?;
+        ignore_closed_pipe(print_json(&json!(leader_elections(&elected))))?;
     }
     let failures: Vec<_> = elected.values().filter_map(|result| result.as_ref().err()).collect();
     tell(&format!(

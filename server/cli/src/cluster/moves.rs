@@ -8,7 +8,7 @@ use anyhow::Context;
 use clap::Args;
 use client::admin::{Destination, Move, MoveOptions, Selection};
 use model::{BrokerId, PartitionIndex, TopicName};
-use monitor::cluster_documents::PartitionMoves;
+use monitor::cluster_documents::partition_moves;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -222,7 +222,7 @@ async fn wait(session: &Session, moves: &[Move], mut obstacles: BTreeSet<String>
 
 fn print(moves: &[Move], output: OutputArgs) -> anyhow::Result<()> {
     if output.is_json() {
-        return ignore_closed_pipe(print_json(&json!(PartitionMoves::from(moves))));
+        return ignore_closed_pipe(print_json(&json!(partition_moves(moves))));
     }
     if moves.is_empty() {
         return Ok(());

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use api::cluster::{BrokerStatus, ClusterFault, NodeStatus, QuorumStatus};
 use client::admin::ClusterState;
-use monitor::cluster_documents::{BrokerStatus, ClusterFault, ClusterHealth, ClusterStatus, NodeStatus, QuorumStatus};
+use monitor::cluster_documents::{cluster_health, cluster_status};
 use serde_json::json;
 
 use crate::options::{OutputArgs, Session};
@@ -14,7 +15,7 @@ const PARTITIONS_SHOWN_MAX: usize = 8;
 
 pub(super) async fn describe(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
     let state = client.cluster_state(context).await?;
-    let status = ClusterStatus::new(&state, output.is_json());
+    let status = cluster_status(&state, output.is_json());
     if output.is_json() {
         return print_json(&json!(status));
     }
@@ -37,7 +38,7 @@ pub(super) async fn describe(Session { client, context }: &Session, output: Outp
 
 pub(super) async fn health(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
     let state = client.cluster_state(context).await?;
-    let health = ClusterHealth::from(&state);
+    let health = cluster_health(state.faults());
     // A closed pipe must not turn the exit code into success.
     ignore_closed_pipe(if output.is_json() {
         print_json(&json!(health))

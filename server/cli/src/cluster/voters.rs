@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use model::{BrokerId, FaultCode};
-use monitor::cluster_documents::QuorumStatus;
+use monitor::cluster_documents::quorum_status;
 use serde_json::json;
 
 use super::arguments::node_id;
@@ -41,7 +41,7 @@ pub(super) async fn run(session: &Session, args: VotersArgs) -> anyhow::Result<(
     let Session { client, context } = session;
     match args.verb.unwrap_or(Verb::List(args.output)) {
         Verb::List(output) => {
-            let quorum = QuorumStatus::from(&client.describe_quorum(context).await?);
+            let quorum = quorum_status(&client.describe_quorum(context).await?);
             if output.is_json() || args.output.is_json() {
                 print_json(&json!(quorum))?;
             } else {

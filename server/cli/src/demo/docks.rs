@@ -62,8 +62,8 @@ async fn set_up(api: &HttpClient) -> anyhow::Result<()> {
     let serde = api.upload(Bytes::from_static(JSON_BINARY_SERDE)).await?;
     let partitioner = api.upload(Bytes::from_static(DEDICATED_KEYS)).await?;
     let binding = json!({
-        "value_serde": serde["sha256"],
-        "partitioner": partitioner["sha256"],
+        "value_serde": serde.sha256,
+        "partitioner": partitioner.sha256,
         "config": {"keys": BUSY_STATION},
     });
 

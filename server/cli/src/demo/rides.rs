@@ -7,9 +7,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Context;
+use api::pipeline_status::PipelineStatus;
 use bytes::Bytes;
 use hyper::Method;
-use model::rfc3339;
+use model::{FaultCode, rfc3339};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -117,8 +118,7 @@ async fn set_up(api: &HttpClient) -> anyhow::Result<()> {
     if is_applied(api).await? {
         return Ok(());
     }
-    let module = api.upload(Bytes::from_static(ROUTE_BY_TEXT)).await?;
-    let digest = module["sha256"].as_str().context("the module has no digest")?;
+    let digest = api.upload(Bytes::from_static(ROUTE_BY_TEXT)).await?.sha256;
     if is_empty(api, "rides").await? {
         let end = rides_so_far();
         write(api, "rides", rides((end - INITIAL_RIDES).max(0)..end)).await?;
@@ -140,10 +140,11 @@ async fn is_applied(api: &HttpClient) -> anyhow::Result<bool> {
     if !api.exists(&path).await? {
         return Ok(false);
     }
-    let status = api.get(&path).await?;
-    Ok(items(&status["faults"])
+    let status: PipelineStatus = api.get_document(&path).await?;
+    Ok(status
+        .faults
         .iter()
-        .all(|it| it["code"] != "unfinished_change"))
+        .all(|fault| fault.code != FaultCode::UnfinishedChange.name()))
 }
 
 /// Reads the rides as an application would. After a failure, the next poll gives the same records again.

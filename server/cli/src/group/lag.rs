@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use api::queues::Queue;
 use client::admin::{GroupDescription, OffsetSpec};
 use client::{CallContext, Client, Error, Isolation};
 use model::{Offset, TopicPartition};
-use monitor::queue_documents::Queue;
 use serde_json::{Value, json};
 
 use crate::options::Session;

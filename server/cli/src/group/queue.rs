@@ -1,7 +1,7 @@
 //! `group describe` for a share group.
 
 use client::admin::{GroupDescription, StableEnds};
-use monitor::queue_documents::Queue;
+use monitor::queue_documents::read_queue;
 
 use super::group_json;
 use super::lag::TotalLag;
@@ -9,7 +9,7 @@ use crate::options::{OutputArgs, Session};
 use crate::output::{Table, cell, counted, print_json, print_line, printable};
 
 pub(super) async fn describe(session: &Session, group: &GroupDescription, output: OutputArgs) -> anyhow::Result<()> {
-    let queue = Queue::read(&session.client, &session.context, &group.id).await;
+    let queue = read_queue(&session.client, &session.context, &group.id).await;
     if output.is_json() {
         let mut document = TotalLag::of_queue(&queue).add_to(group_json(group, &[], &StableEnds::default()));
         document["queue"] = serde_json::to_value(&queue)?;

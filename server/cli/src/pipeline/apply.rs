@@ -5,18 +5,19 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
+use api::pipeline_plans::{DeclaredTopic, NewSchema, PipelineAction, PipelinePlan};
 use clap::Args;
 use client::http::percent_encoded;
 use hyper::Method;
-use pipeline::file::{FileError, Pipeline};
+use pipeline::file::Pipeline;
 use serde_json::{Value, json};
 
 use super::file::Source;
+use super::plan::Plan;
 use super::{CHANGE_WAIT, path, show};
-use crate::http::{HttpArgs, HttpClient, HttpError, Payload, items};
+use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, OutputArgs};
 use crate::output::{ignore_closed_pipe, joined, print_json, tell};
-use crate::wasm::show::text;
 
 const PLAN_EXAMPLES: &str = "\
 Example:
@@ -65,10 +66,11 @@ struct FileArgs {
 
 pub(crate) async fn plan(cluster: &ClusterArgs, PlanArgs { file }: PlanArgs) -> anyhow::Result<()> {
     let source = Source::read(&file.path)?;
-    let plan = ask_for_plan(&file.api.client(cluster).await?, &source, file.owner.as_deref()).await?;
-    match file.output.is_json() {
-        true => print_json(&plan),
-        false => show::plan(&plan),
+    let plan = Plan::ask(&file.api.client(cluster).await?, &source, file.owner.as_deref()).await?;
+    if file.output.is_json() {
+        print_json(&plan.json)
+    } else {
+        show::plan(&plan)
     }
 }
 
@@ -76,162 +78,97 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
     let source = Source::read(&file.path)?;
     let api = file.api.client(cluster).await?.waiting_longer(CHANGE_WAIT);
     let owner = file.owner.as_deref();
-    let mut plan = ask_for_plan(&api, &source, owner).await?;
+    let mut plan = Plan::ask(&api, &source, owner).await?;
     if !file.output.is_json() {
         ignore_closed_pipe(show::plan(&plan))?;
     }
-    let losing = items(&plan["pipelines"]).iter().filter(|it| it["needs_replay"] == true);
-    let losing = joined(losing.map(|it| text(it, "name")), ", ");
+
+    let losing = plan.file.pipelines.iter().filter(|planned| planned.needs_replay);
+    let losing = joined(losing.map(|planned| &planned.name), ", ");
     ensure!(
         replay || losing.is_empty(),
         "nothing was changed, because {losing} would lose state; use --replay to discard it and process the input again"
     );
-    let uploads = plan["uploads"].take();
-    for written in items(&uploads).iter().filter_map(Value::as_str) {
+
+    if !plan.uploads.is_empty() {
+        upload_modules(&api, &source, &plan.uploads).await?;
+        // The node can start the modules now, and they may refuse their `config`.
+        Plan::ask(&api, &source, owner).await?;
+    }
+    for (subject, schema) in &plan.schemas {
+        register_schema(&api, subject, schema).await?;
+    }
+    for topic in &plan.file.topics {
+        change_topic(&api, topic).await?;
+    }
+
+    let mut applied = Vec::new();
+    for planned in &plan.file.pipelines {
+        let name = &planned.name;
+        let found = source.file.pipelines.iter().find(|pipeline| pipeline.name == *name);
+        let pipeline = found.context("the plan names an unknown pipeline")?;
+
+        // No state is discarded that the plan has not named, even if somebody has changed the pipeline since.
+        let response = apply_pipeline(&api, &source, pipeline, planned.needs_replay, owner).await;
+        let response = response.with_context(|| format!("applying pipeline {name}"))?;
+        tell_outcome(&document(&response)?, replay);
+        applied.push(response);
+    }
+
+    if file.output.is_json() {
+        plan.json["pipelines"] = applied.into();
+        print_json(&plan.json)?;
+    }
+    Ok(())
+}
+
+async fn upload_modules(api: &HttpClient, source: &Source, paths: &[String]) -> anyhow::Result<()> {
+    for written in paths {
         let module = source
             .modules
             .get(written)
             .context("the plan names an unknown module")?;
-        api.upload(module.bytes.clone())
-            .await
-            .with_context(|| format!("uploading {written}"))?;
+        let uploaded = api.upload(module.bytes.clone()).await;
+        uploaded.with_context(|| format!("uploading {written}"))?;
         tell(&format!("{written} uploaded"));
     }
-    // The node can start the modules now, and they may refuse their `config`.
-    if !items(&uploads).is_empty() {
-        ask_for_plan(&api, &source, owner).await?;
-    }
-    plan["uploads"] = uploads;
-    for (subject, schema) in plan["schemas"].as_object().into_iter().flatten() {
-        let body = json!({"schema": schema["text"], "schemaType": schema["format"]});
-        let (_, done) = api
-            .send(
-                Method::POST,
-                &format!("/subjects/{}/versions", percent_encoded(subject)),
-                Payload::Json(body),
-            )
-            .await?;
-        tell(&format!("version {} of subject {subject} registered", done["version"]));
-    }
-    for topic in items(&plan["topics"]) {
-        change_topic(&api, topic).await?;
-    }
-    let mut applied = Vec::new();
-    for planned in items(&plan["pipelines"]) {
-        let name = text(planned, "name");
-        let found = source.file.pipelines.iter().find(|it| it.name == name);
-        let pipeline = found.context("the plan names an unknown pipeline")?;
-        // No state is discarded that the plan has not named, even if somebody has changed the pipeline since.
-        let done = apply_pipeline(&api, &source, pipeline, planned["needs_replay"] == true, owner).await;
-        let done = done.with_context(|| format!("applying pipeline {name}"))?;
-        if replay && matches!(text(&done, "action"), "update" | "none") {
-            tell(&format!(
-                "pipeline {name} keeps its state and is not replayed; to process its input again, run `millstream pipeline replay {name}`"
-            ));
-        }
-        applied.push(done);
-    }
-    plan["pipelines"] = applied.into();
-    match file.output.is_json() {
-        true => print_json(&plan),
-        false => Ok(()),
-    }
+    Ok(())
 }
 
-/// The node's plan, with the paths of the modules that it lacks in `uploads`, and the schemas that it lacks in `schemas`.
-async fn ask_for_plan(api: &HttpClient, source: &Source, owner: Option<&str>) -> anyhow::Result<Value> {
-    let mut request = json!({"text": source.text, "modules": {}});
-    if let Some(owner) = owner {
-        request["owner"] = owner.into();
-    }
-    let (mut uploads, mut new_modules) = (Vec::new(), Vec::new());
-    for (written, module) in &source.modules {
-        request["modules"][written] = module.digest.to_string().into();
-        if !api.exists(&format!("/api/v1/modules/{}", module.digest)).await? {
-            new_modules.push(describe(&module.bytes).with_context(|| format!("loading {written}"))?);
-            uploads.push(written.as_str());
-        }
-    }
-    request["new_modules"] = new_modules.into();
-    let mut schemas = serde_json::Map::new();
-    for file in source.schemas() {
-        let new = file.plan(api).await?;
-        schemas.extend(new.map(|it| (file.subject, json!({"text": it["schema"], "format": it["schemaType"]}))));
-    }
-    if !schemas.is_empty() {
-        request["new_schemas"] = schemas.clone().into();
-    }
-    let asked = api
-        .send(Method::POST, "/api/v1/pipeline-plan", Payload::Json(request))
-        .await;
-    let (_, mut plan) = asked.map_err(|error| match error.downcast_ref::<HttpError>() {
-        Some(HttpError::InvalidPipeline { errors, .. }) => {
-            source.refusal(&Vec::from_iter(errors.iter().map(file_error)))
-        }
-        _ => error,
-    })?;
-    ensure!(plan.is_object(), "the response is no plan");
-    (plan["uploads"], plan["schemas"]) = (uploads.into(), schemas.into());
-    Ok(plan)
+async fn register_schema(api: &HttpClient, subject: &str, schema: &NewSchema) -> anyhow::Result<()> {
+    let path = format!("/subjects/{}/versions", percent_encoded(subject));
+    let body = json!({"schema": schema.text, "schemaType": schema.format});
+    let (_, done) = api.send(Method::POST, &path, Payload::Json(body)).await?;
+    tell(&format!("version {} of subject {subject} registered", done["version"]));
+    Ok(())
 }
 
-/// A plan uploads nothing, so the module is loaded here.
-fn describe(module: &[u8]) -> anyhow::Result<Value> {
-    let module = crate::wasm::load_module(module)?;
-    let info = module.info();
-    let parameters = info.descriptor.parameters.iter();
-    let parameters =
-        parameters.map(|it| json!({"name": it.name, "doc": it.doc, "default": it.fallback, "required": it.required}));
-    let parameters: Vec<Value> = parameters.collect();
-    Ok(json!({
-        "sha256": info.digest.to_string(),
-        "world": info.world.name(),
-        "name": info.descriptor.name,
-        "stores": info.descriptor.stores,
-        "parameters": parameters,
-    }))
-}
-
-fn file_error(error: &Value) -> FileError {
-    let number = |name: &str| {
-        error[name]
-            .as_u64()
-            .and_then(|it| usize::try_from(it).ok())
-            .unwrap_or(1)
-    };
-    FileError {
-        line: number("line"),
-        column: number("column"),
-        message: text(error, "message").to_owned(),
-        corrected_line: error["corrected_line"].as_str().map(str::to_owned),
-    }
-}
-
-async fn change_topic(api: &HttpClient, topic: &Value) -> anyhow::Result<()> {
-    let name = text(topic, "name");
-    let (partitions, configs) = (&topic["partitions"], &topic["configs"]);
-    let mut requests = Vec::new();
-    let is_new = topic["current_partitions"].is_null();
-    if is_new {
-        let factor = &topic["replication_factor"];
+async fn change_topic(api: &HttpClient, topic: &DeclaredTopic) -> anyhow::Result<()> {
+    let DeclaredTopic {
+        name,
+        partitions,
+        configs,
+        ..
+    } = topic;
+    let Some(current_partitions) = topic.current_partitions else {
+        let factor = topic.replication_factor;
         let body = json!({"name": name, "partitions": partitions, "replication_factor": factor, "configs": configs});
-        requests.push((Method::POST, String::new(), body));
-    }
-    if !is_new && configs.as_object().is_some_and(|it| !it.is_empty()) {
-        requests.push((Method::PATCH, format!("/{name}/configs"), json!({"configs": configs})));
-    }
-    if !is_new && topic["current_partitions"] != *partitions {
-        requests.push((
-            Method::POST,
-            format!("/{name}/partitions"),
-            json!({"count": partitions}),
-        ));
-    }
-    for (method, route, body) in requests {
-        api.send(method, &format!("/api/v1/topics{route}"), Payload::Json(body))
+        api.send(Method::POST, "/api/v1/topics", Payload::Json(body)).await?;
+        tell(&format!("topic {name} created"));
+        return Ok(());
+    };
+
+    if !configs.is_empty() {
+        let body = Payload::Json(json!({"configs": configs}));
+        api.send(Method::PATCH, &format!("/api/v1/topics/{name}/configs"), body)
             .await?;
     }
-    tell(&format!("topic {name} {}", if is_new { "created" } else { "changed" }));
+    if current_partitions != *partitions {
+        let body = Payload::Json(json!({"count": partitions}));
+        api.send(Method::POST, &format!("/api/v1/topics/{name}/partitions"), body)
+            .await?;
+    }
+    tell(&format!("topic {name} changed"));
     Ok(())
 }
 
@@ -255,14 +192,26 @@ async fn apply_pipeline(
             .iter()
             .map(|line| format!("&script_line={line}")),
     );
-    let (name, body) = (&pipeline.name, Payload::Yaml(pipeline.text.clone()));
-    let (_, done) = api.send(Method::PUT, &path(name, &query), body).await?;
-    let outcome = match text(&done, "action") {
-        "create" => "created",
-        "replay" => "is replaying",
-        "update" => "changed",
-        _ => return Ok(done),
+
+    let body = Payload::Yaml(pipeline.text.clone());
+    Ok(api.send(Method::PUT, &path(&pipeline.name, &query), body).await?.1)
+}
+
+fn tell_outcome(done: &PipelinePlan, is_replay_allowed: bool) {
+    let name = &done.name;
+    let outcome = match done.action {
+        PipelineAction::Create => Some("created"),
+        PipelineAction::Replay => Some("is replaying"),
+        PipelineAction::Update => Some("changed"),
+        PipelineAction::None => None,
     };
-    tell(&format!("pipeline {name} {outcome}, version {}", done["version"]));
-    Ok(done)
+    if let Some(outcome) = outcome {
+        tell(&format!("pipeline {name} {outcome}, version {}", done.version));
+    }
+
+    if is_replay_allowed && matches!(done.action, PipelineAction::Update | PipelineAction::None) {
+        tell(&format!(
+            "pipeline {name} keeps its state and is not replayed; to process its input again, run `millstream pipeline replay {name}`"
+        ));
+    }
 }

@@ -1,204 +1,239 @@
 //! Formats plans, pipelines and their status.
 
-use serde_json::Value;
+use api::pipeline_plans::{DeclaredTopic, PipelineAction, PipelinePlan};
+use api::pipeline_status::{PipelineStatus, PipelineStep, PipelineSummary, StepWaiting};
+use model::rfc3339::utc;
 
-use crate::http::items;
-use crate::output::{Table, counted, joined, print_line, printable, tell};
-use crate::wasm::show::{cell, faults, text, time};
+use super::plan::Plan;
+use crate::output::{Table, api_name, cell, counted, one_line, print_line, printable, tell};
+use crate::wasm::show::{WARNING_LABEL, fault_paragraph};
 
-pub(super) fn plan(plan: &Value) -> anyhow::Result<()> {
+pub(super) fn plan(plan: &Plan) -> anyhow::Result<()> {
     print_line(&plan_lines(plan).join("\n"))?;
-    items(&plan["pipelines"]).iter().for_each(warn);
-    warn(plan);
+    plan.file.pipelines.iter().for_each(warn);
+    warnings(&plan.file.warnings);
     Ok(())
 }
 
-/// Prints the warnings of a response, such as the plan of a file or of one pipeline.
-pub(super) fn warn(plan: &Value) {
-    let subject = plan["name"]
-        .as_str()
-        .map(|name| format!("pipeline {name}: "))
-        .unwrap_or_default();
-    for warning in texts(&plan["warnings"]) {
-        tell(&format!("warning: {subject}{warning}"));
+pub(super) fn warnings(warnings: &[String]) {
+    for warning in warnings {
+        tell(&format!("warning: {}", printable(warning)));
     }
 }
 
-fn plan_lines(plan: &Value) -> Vec<String> {
-    let mut lines = Vec::from_iter(texts(&plan["uploads"]).map(|path| format!("module {path}: upload")));
-    let subjects = plan["schemas"].as_object().into_iter().flat_map(|it| it.keys());
-    lines.extend(subjects.map(|subject| format!("subject {}: register a new version", printable(subject))));
-    lines.extend(items(&plan["topics"]).iter().map(topic_line));
-    let mut has_changes = !lines.is_empty();
-    for pipeline in items(&plan["pipelines"]) {
-        has_changes |= pipeline["action"] != "none";
-        let action = match text(pipeline, "action") {
-            "none" => "unchanged",
-            _ if pipeline["needs_replay"] == true => "needs --replay, which resets every step",
-            other => other,
-        };
-        lines.push(format!("pipeline {}: {action}", cell(pipeline, "name")));
-        let reasons = texts(&pipeline["loses_state"]).chain(texts(&pipeline["changes"]));
-        lines.extend(reasons.map(|reason| format!("  {reason}")));
-        for topic in items(&pipeline["create_topics"]) {
-            let kind = if topic["internal"] == true {
-                "internal topic"
-            } else {
-                "topic"
-            };
-            let partitions = counted(&topic["partitions"], "partition");
-            let is_reset = topic["internal"] == true && pipeline["action"] == "replay";
-            let verb = if is_reset { "start an empty" } else { "create" };
-            lines.push(format!("  {verb} {kind} {} with {partitions}", cell(topic, "name")));
-        }
+pub(super) fn warn(plan: &PipelinePlan) {
+    for warning in &plan.warnings {
+        tell(&format!("warning: pipeline {}: {}", plan.name, printable(warning)));
     }
+}
+
+fn plan_lines(plan: &Plan) -> Vec<String> {
+    let mut lines = Vec::new();
+    lines.extend(
+        plan.uploads
+            .iter()
+            .map(|path| format!("module {}: upload", printable(path))),
+    );
+    lines.extend(
+        plan.schemas
+            .keys()
+            .map(|subject| format!("subject {}: register a new version", printable(subject))),
+    );
+    lines.extend(plan.file.topics.iter().map(topic_line));
+
+    let pipelines = &plan.file.pipelines;
+    let has_changes = !lines.is_empty() || pipelines.iter().any(|pipeline| pipeline.action != PipelineAction::None);
+    lines.extend(pipelines.iter().flat_map(pipeline_lines));
     if !has_changes {
         lines.push("nothing to change".to_owned());
     }
     lines
 }
 
-fn topic_line(topic: &Value) -> String {
-    let (current, wanted) = (&topic["current_partitions"], &topic["partitions"]);
-    let mut parts = Vec::new();
-    if current.is_null() {
-        parts.push(format!("create with {}", counted(wanted, "partition")));
-    } else if current != wanted {
-        parts.push(format!("grow from {current} to {wanted} partitions"));
+fn pipeline_lines(pipeline: &PipelinePlan) -> Vec<String> {
+    let action = match pipeline.action {
+        PipelineAction::None => "unchanged".to_owned(),
+        _ if pipeline.needs_replay => "needs --replay, which resets every step".to_owned(),
+        other => api_name(&other),
+    };
+    let mut lines = vec![format!("pipeline {}: {action}", pipeline.name)];
+
+    let reasons = pipeline.loses_state.iter().chain(&pipeline.changes);
+    lines.extend(reasons.map(|reason| format!("  {}", printable(reason))));
+
+    for topic in &pipeline.create_topics {
+        let is_reset = topic.internal && pipeline.action == PipelineAction::Replay;
+        let verb = if is_reset { "start an empty" } else { "create" };
+        let kind = if topic.internal { "internal topic" } else { "topic" };
+        let partitions = counted(topic.partitions, "partition");
+        lines.push(format!("  {verb} {kind} {} with {partitions}", topic.name));
     }
-    let keys = topic["configs"]
-        .as_object()
-        .into_iter()
-        .flat_map(|configs| configs.keys());
-    parts.extend(keys.map(|key| format!("set {}={}", printable(key), cell(&topic["configs"], key))));
-    format!("topic {}: {}", cell(topic, "name"), parts.join(", "))
+    lines
 }
 
-fn texts(list: &Value) -> impl Iterator<Item = String> {
-    items(list).iter().filter_map(Value::as_str).map(printable)
+fn topic_line(topic: &DeclaredTopic) -> String {
+    let wanted = topic.partitions;
+    let mut parts = match topic.current_partitions {
+        None => vec![format!("create with {}", counted(wanted, "partition"))],
+        Some(current) if current != wanted => vec![format!("grow from {current} to {wanted} partitions")],
+        Some(_) => Vec::new(),
+    };
+
+    for (key, value) in &topic.configs {
+        parts.push(format!("set {}={}", printable(key), one_line(value)));
+    }
+    format!("topic {}: {}", topic.name, parts.join(", "))
 }
 
-pub(super) fn pipelines(rows: &[Value]) -> Table<'_, Value> {
+pub(super) fn pipelines(rows: &[PipelineSummary]) -> Table<'_, PipelineSummary> {
     Table::of(rows)
-        .column("NAME", |row| cell(row, "name"))
-        .column("STATE", |row| cell(row, "state"))
-        .column("VERSION", |row| cell(row, "version"))
-        .column("FROM", |row| cell(row, "from"))
-        .column("TO", |row| cell(row, "to"))
-        .column("STEPS", |row| cell(row, "steps"))
-        .column("LAG", lag)
-        .column("GUARANTEE", |row| cell(row, "guarantee"))
+        .column("NAME", |row| &row.name)
+        .column("STATE", |row| api_name(&row.state))
+        .column("VERSION", |row| row.version)
+        .column("FROM", |row| &row.from)
+        .column("TO", |row| &row.to)
+        .column("STEPS", |row| row.steps)
+        .column("LAG", |row| lag(row.lag, row.lag_is_exact))
+        .column("GUARANTEE", |row| api_name(&row.guarantee))
 }
 
-fn lag(status: &Value) -> String {
-    match status["lag"].as_i64() {
-        Some(lag) if status["lag_is_exact"] == false => format!("at most {lag}"),
-        Some(lag) => lag.to_string(),
+fn lag(records: Option<i64>, is_exact: bool) -> String {
+    match records {
+        Some(records) if is_exact => records.to_string(),
+        Some(records) => format!("at most {records}"),
         None => "unknown".to_owned(),
     }
 }
 
-pub(super) fn status(status: &Value) -> anyhow::Result<()> {
-    let [name, version, state] = ["name", "version", "state"].map(|field| cell(status, field));
-    let lag = lag(status);
-    let owner = status["owner"]
-        .as_str()
-        .map(|it| format!(", runs as {}", printable(it)))
-        .unwrap_or_default();
-    let restoring = restoring(status).unwrap_or_default();
-    print_line(&format!(
-        "{name}, version {version}, {state}, lag {lag}{restoring}{owner}\n"
-    ))?;
-    let steps = items(&status["steps"]);
-    Table::of(steps)
+pub(super) fn status(status: &PipelineStatus) -> anyhow::Result<()> {
+    print_line(&format!("{}\n", headline(status)))?;
+    Table::of(&status.steps)
         .column("STEP", number)
-        .column("KIND", |step| cell(step, "kind"))
-        .column("NAME", |step| cell(step, "name"))
-        .column("RECEIVED", |step| cell(step, "received"))
-        .column("PASSED", |step| cell(step, "passed"))
-        .column("DROPPED", |step| cell(step, "dropped"))
-        .column("ROUTED", |step| cell(step, "routed"))
-        .column("REJECTED", |step| cell(step, "rejected"))
-        .column("LATE", |step| cell(step, "late"))
-        .column("PROCESSOR", |step| cell(step, "processor"))
+        .column("KIND", |step| &step.kind)
+        .column("NAME", |step| cell(step.name.as_deref().map(one_line)))
+        .column("RECEIVED", |step| step.received)
+        .column("PASSED", |step| step.passed)
+        .column("DROPPED", |step| step.dropped)
+        .column("ROUTED", |step| step.routed)
+        .column("REJECTED", |step| step.rejected)
+        .column("LATE", |step| step.late)
+        .column("PROCESSOR", |step| cell(step.processor.as_ref()))
         .print()?;
-    let mut notes = Vec::from_iter(steps.iter().flat_map(step_notes));
-    if steps.iter().any(|step| step["waiting"].is_object()) {
+
+    let mut notes = Vec::from_iter(status.steps.iter().flat_map(step_notes));
+    if status.steps.iter().any(|step| step.waiting.is_some()) {
         notes.push(format!(
-            "if the input is complete, run `millstream pipeline close-windows {name}`"
+            "if the input is complete, run `millstream pipeline close-windows {}`",
+            status.name
         ));
     }
     if !notes.is_empty() {
-        print_line(&format!("\n{}", joined(notes, "\n")))?;
+        print_line(&format!("\n{}", notes.join("\n")))?;
     }
-    faults(status).iter().try_for_each(|line| print_line(line))
+
+    for (faults, label) in [(&status.faults, ""), (&status.warnings, WARNING_LABEL)] {
+        for fault in faults {
+            let place = fault.processor.as_ref().map(|name| format!(" in {name}"));
+            let heading = format!("{}{}{label}", fault.code, place.unwrap_or_default());
+            print_line(&fault_paragraph(&heading, &fault.title, &fault.detail, &fault.remedy))?;
+        }
+    }
+    Ok(())
 }
 
-/// The state is `running` while tasks restore, and a large table can take minutes.
-fn restoring(status: &Value) -> Option<String> {
-    let processors = items(&status["processors"]).iter();
-    let count: u64 = processors
-        .filter_map(|processor| processor["restoring_tasks"].as_u64())
+fn headline(status: &PipelineStatus) -> String {
+    let state = api_name(&status.state);
+    let lag = lag(status.lag, status.lag_is_exact);
+    let mut line = format!("{}, version {}, {state}, lag {lag}", status.name, status.version);
+
+    // The state is `running` while tasks restore, and a large table can take minutes.
+    let restoring: usize = status
+        .processors
+        .iter()
+        .map(|processor| processor.restoring_tasks)
         .sum();
-    (count > 0).then(|| format!(", {} still reading state or lookup tables", counted(count, "task")))
+    if restoring > 0 {
+        line.push_str(&format!(
+            ", {} still reading state or lookup tables",
+            counted(restoring, "task")
+        ));
+    }
+
+    line.extend(
+        status
+            .owner
+            .as_ref()
+            .map(|owner| format!(", runs as {}", printable(owner))),
+    );
+    line
 }
 
 /// People count steps from 1.
-fn number(step: &Value) -> u64 {
-    step["index"].as_u64().unwrap_or_default().saturating_add(1)
+fn number(step: &PipelineStep) -> u32 {
+    u32::from(step.index) + 1
 }
 
-fn step_notes(step: &Value) -> Vec<String> {
-    let (number, waiting, mut notes) = (number(step), &step["waiting"], Vec::new());
-    if waiting.is_object() {
-        let topic = cell(waiting, "topic");
-        let place = match waiting["partition"].as_i64() {
-            Some(partition) => format!("partition {partition} of {topic}"),
-            None => topic,
-        };
-        let reached = match waiting["time_ms"].is_null() {
-            true => "has no time yet".to_owned(),
-            false => format!("is at {}", time(waiting, "time_ms")),
-        };
-        let needed = time(waiting, "needs_time_ms");
-        notes.push(format!(
-            "step {number} waits for event time {needed}; {place} {reached}"
-        ));
+fn step_notes(step: &PipelineStep) -> Vec<String> {
+    let number = number(step);
+    let mut notes = Vec::new();
+    if let Some(waiting) = &step.waiting {
+        notes.push(format!("step {number} {}", awaited_time(waiting)));
     }
-    if step["last_rejection"].is_string() {
-        notes.push(format!(
-            "last rejection in step {number}: {}",
-            cell(step, "last_rejection")
-        ));
+    if let Some(reason) = &step.last_rejection {
+        notes.push(format!("last rejection in step {number}: {}", one_line(reason)));
     }
     notes
 }
 
+fn awaited_time(waiting: &StepWaiting) -> String {
+    let place = match waiting.partition {
+        Some(partition) => format!("partition {partition} of {}", waiting.topic),
+        None => waiting.topic.clone(),
+    };
+    let reached = match waiting.time_ms {
+        Some(time_ms) => format!("is at {}", utc(time_ms)),
+        None => "has no time yet".to_owned(),
+    };
+    format!("waits for event time {}; {place} {reached}", utc(waiting.needs_time_ms))
+}
+
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::http::document;
 
     #[test]
     fn the_status_counts_the_tasks_that_process_nothing_yet() {
-        let status = |counts: [u64; 2]| json!({"processors": counts.map(|count| json!({"restoring_tasks": count}))});
-        assert_eq!(restoring(&status([0, 0])), None);
-        assert_eq!(
-            restoring(&status([1, 2])).unwrap(),
-            ", 3 tasks still reading state or lookup tables"
-        );
+        let processor = |count| json!({"name": "p", "input": "a", "state": "running", "lag_is_exact": true, "dead_letter_topic": "d", "restoring_tasks": count});
+        let line = |counts: [u64; 2]| {
+            let status = json!({
+                "name": "p", "version": 1, "state": "running", "lag": 0, "lag_is_exact": true, "from": "a", "to": "b", "modules": {},
+                "guarantee": "exactly_once", "faults": [], "warnings": [], "steps": [], "processors": counts.map(processor),
+            });
+            headline(&document(&status).unwrap())
+        };
+
+        assert_eq!(line([0, 0]), "p, version 1, running, lag 0");
+        assert!(line([1, 2]).ends_with("lag 0, 3 tasks still reading state or lookup tables"));
     }
 
     #[test]
     fn a_plan_names_each_change_or_says_that_there_is_none() {
-        let mut plan = json!({"pipelines": [{"name": "a", "action": "none"}]});
-        assert_eq!(plan_lines(&plan), ["pipeline a: unchanged", "nothing to change"]);
+        let lines =
+            |response: &Value| plan_lines(&Plan::new(response.clone(), Vec::new(), Default::default()).unwrap());
+        let mut plan = json!({"topics": [], "warnings": [], "pipelines": [{
+            "name": "a", "version": 1, "action": "none", "needs_replay": false, "changes": [], "loses_state": [], "create_topics": [],
+            "warnings": [],
+        }]});
+        assert_eq!(lines(&plan), ["pipeline a: unchanged", "nothing to change"]);
+
         plan["topics"] =
             json!([{"name": "in", "current_partitions": 1, "partitions": 3, "configs": {"retention.ms": "5"}}]);
         plan["pipelines"][0] = json!({
-            "name": "a", "action": "replay", "needs_replay": true, "loses_state": ["why"],
-            "create_topics": [{"name": "out", "partitions": 1, "internal": false}],
+            "name": "a", "version": 2, "action": "replay", "needs_replay": true, "changes": [], "loses_state": ["why"],
+            "create_topics": [{"name": "out", "partitions": 1, "internal": false}], "warnings": [],
         });
         let expected = [
             "topic in: grow from 1 to 3 partitions, set retention.ms=5",
@@ -206,14 +241,18 @@ mod tests {
             "  why",
             "  create topic out with 1 partition",
         ];
-        assert_eq!(plan_lines(&plan), expected);
+        assert_eq!(lines(&plan), expected);
     }
 
     #[test]
     fn an_open_window_names_the_time_and_the_partition_that_it_waits_for() {
         let waiting = json!({"needs_time_ms": 60_000, "topic": "in", "partition": 2, "time_ms": null});
+        let step = json!({
+            "index": 0, "kind": "aggregate", "line": 1, "summary": "", "topics": [], "received": 0, "passed": 0, "dropped": 0,
+            "routed": 0, "rejected": 0, "late": 0, "waiting": waiting,
+        });
         assert_eq!(
-            step_notes(&json!({"index": 0, "waiting": waiting})),
+            step_notes(&document(&step).unwrap()),
             ["step 1 waits for event time 1970-01-01T00:01:00.000Z; partition 2 of in has no time yet"]
         );
     }

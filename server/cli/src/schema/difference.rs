@@ -3,10 +3,10 @@
 use anyhow::Context;
 use serde_json::Value;
 
+use super::fields::text;
 use super::{subject_path, version_path};
 use crate::http::{HttpClient, items};
 use crate::output::{print_line, printable};
-use crate::wasm::show::text;
 
 const CONTEXT_LINES: usize = 3;
 /// Beyond this product of the changed lines' numbers, all of them are shown as replaced.

@@ -11,11 +11,11 @@ use plugin::schemas::Inquiry;
 use schemas::limits::SCHEMA_BYTES_MAX;
 use serde_json::{Value, json};
 
+use super::fields::text;
 use super::subject_path;
 use crate::http::{HttpClient, Payload, items};
 use crate::options::{OutputArgs, OutputFormat};
 use crate::output::{print_json, print_line, printable, tell};
-use crate::wasm::show::text;
 
 /// UTF-16 takes twice the bytes.
 const FILE_BYTES_MAX: usize = 2 * SCHEMA_BYTES_MAX + 2;

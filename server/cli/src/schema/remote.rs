@@ -11,10 +11,10 @@ use schemas::store::{context_of, in_context};
 use schemas::{Import, Schema, SchemaKey};
 use serde_json::Value;
 
+use super::fields::text;
 use super::version_path;
 use crate::http::{HttpArgs, HttpClient, items};
 use crate::options::ClusterArgs;
-use crate::wasm::show::text;
 
 const CACHED_MAX: usize = 1000;
 

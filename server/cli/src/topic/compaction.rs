@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use api::compaction::{CompactionBacklog, CompactionRound, PartitionCompaction};
 use model::TopicName;
 use serde_json::Value;
 
 use crate::duration::shown;
-use crate::http::{HttpClient, items};
-use crate::output::{Table, cell, print_line, tell};
+use crate::http::{HttpClient, document, items};
+use crate::output::{Table, api_name, cell, print_line, tell};
 
 /// The compaction status of each compacted partition.
 pub(super) struct Compaction(BTreeMap<i64, Value>);
@@ -31,49 +32,50 @@ impl Compaction {
             tell("the topic has no compacted partitions on this node");
             return Ok(());
         }
-        print_line("")?;
-        self.print_table()?;
+
+        let mut rows = Vec::new();
         for (partition, compaction) in &self.0 {
-            if let Some(reason) = compaction["reason"].as_str() {
+            rows.push((*partition, document::<PartitionCompaction>(compaction)?));
+        }
+
+        print_line("")?;
+        print_table(&rows)?;
+        for (partition, compaction) in &rows {
+            if let Some(reason) = &compaction.reason {
                 print_line(&format!("partition {partition}: {reason}"))?;
             }
         }
         Ok(())
     }
+}
 
-    fn print_table(&self) -> anyhow::Result<()> {
-        let number = |compaction: &Value, name: &str| match &compaction["backlog"][name] {
-            Value::Null => "-".to_owned(),
-            number => number.to_string(),
-        };
-        let ratio = |compaction: &Value| {
-            let ratio = compaction["backlog"]["dirty_ratio"].as_f64();
-            cell(ratio.map(|ratio| format!("{ratio:.2}")))
-        };
-        let rows = Vec::from_iter(&self.0);
-        Table::of(&rows)
-            .column("PARTITION", |(partition, _)| partition)
-            .column("COMPACTION", |&(_, it)| cell(it["state"].as_str()))
-            .column("FIRST DIRTY", |&(_, it)| number(it, "first_dirty"))
-            .column("CLEAN BYTES", |&(_, it)| number(it, "clean_bytes"))
-            .column("DIRTY BYTES", |&(_, it)| number(it, "dirty_bytes"))
-            .column("DIRTY RATIO", |&(_, it)| ratio(it))
-            .column("HELD BACK BYTES", |&(_, it)| number(it, "held_back_bytes"))
-            .column("LAST ROUND", |&(_, it)| round(&it["last_round"]))
-            .print()
-    }
+fn print_table(rows: &[(i64, PartitionCompaction)]) -> anyhow::Result<()> {
+    let ratio = |backlog: CompactionBacklog| format!("{:.2}", backlog.dirty_ratio);
+    Table::of(rows)
+        .column("PARTITION", |(partition, _)| partition)
+        .column("COMPACTION", |(_, row)| api_name(&row.state))
+        .column("FIRST DIRTY", |(_, row)| {
+            cell(row.backlog.map(|backlog| backlog.first_dirty))
+        })
+        .column("CLEAN BYTES", |(_, row)| {
+            cell(row.backlog.map(|backlog| backlog.clean_bytes))
+        })
+        .column("DIRTY BYTES", |(_, row)| {
+            cell(row.backlog.map(|backlog| backlog.dirty_bytes))
+        })
+        .column("DIRTY RATIO", |(_, row)| cell(row.backlog.map(ratio)))
+        .column("HELD BACK BYTES", |(_, row)| {
+            cell(row.backlog.map(|backlog| backlog.held_back_bytes))
+        })
+        .column("LAST ROUND", |(_, row)| round(row.last_round))
+        .print()
 }
 
 /// `1000 to 200 bytes in 3s`.
-fn round(round: &Value) -> String {
-    match (
-        &round["bytes_before"],
-        &round["bytes_after"],
-        round["duration_ms"].as_i64(),
-    ) {
-        (before, after, Some(millis)) => format!("{before} to {after} bytes in {}", shown(millis)),
-        _ => "-".to_owned(),
-    }
+fn round(round: Option<CompactionRound>) -> String {
+    let Some(round) = round else { return "-".to_owned() };
+    let duration = shown(round.duration_ms.cast_signed());
+    format!("{} to {} bytes in {duration}", round.bytes_before, round.bytes_after)
 }
 
 #[cfg(test)]
@@ -84,9 +86,9 @@ mod tests {
 
     #[test]
     fn a_round_is_shown_on_one_line_or_as_a_dash() {
-        assert_eq!(round(&Value::Null), "-");
+        assert_eq!(round(None), "-");
         let ended =
             json!({"ended": 1, "duration_ms": 1500, "bytes_before": 1000, "bytes_after": 200, "records_removed": 3});
-        assert_eq!(round(&ended), "1000 to 200 bytes in 1500ms");
+        assert_eq!(round(document(&ended).unwrap()), "1000 to 200 bytes in 1500ms");
     }
 }

@@ -17,16 +17,15 @@ use serde_json::{Value, json};
 use super::Processor;
 use super::operation::{OperationArgs, without_nulls};
 use super::removals::removals;
-use super::show::{module_line, processors, text};
+use super::show::{module_line, processors};
 use crate::config::{key_value, topic_name};
-use crate::digest;
 use crate::duration::duration_argument;
-use crate::examples;
-use crate::http::{HttpClient, Payload};
+use crate::http::{HttpClient, Payload, document};
 use crate::offset_argument::OffsetArgument;
 use crate::options::OutputFormat;
 use crate::output::{print_json, tell};
 use crate::time::{TIME_FORMS, time_argument};
+use crate::{digest, examples};
 
 const DEPLOY_EXAMPLES: &str = "\
 Examples:
@@ -200,8 +199,8 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
     }
     let hints = hints(&wanted);
     // If the processor cannot be read, the deployment's own error says why.
-    let current = api.get(&args.name.path()).await.unwrap_or_default();
-    let removed = removals(&current, &wanted);
+    let current = api.get_document(&args.name.path()).await;
+    let removed = current.map(|current| removals(&current, &wanted)).unwrap_or_default();
     let wanted = Payload::Json(wanted);
     let (status, processor) = api.send(Method::PUT, &args.name.path(), wanted).await?;
     let done = if status == StatusCode::CREATED {
@@ -230,7 +229,7 @@ pub(super) async fn run(api: &HttpClient, args: DeployArgs) -> anyhow::Result<()
     if is_json {
         print_json(&processor)?;
     } else {
-        processors(std::slice::from_ref(&processor)).print()?;
+        processors(&[document(&processor)?]).print()?;
     }
     Ok(())
 }
@@ -265,9 +264,9 @@ pub(super) async fn find_or_upload(api: &HttpClient, module: &str) -> anyhow::Re
                 .to_string()
         }
         Err(_) => {
-            let uploaded = upload(api, Path::new(module)).await?;
+            let uploaded = api.upload(file_or_example(Path::new(module))?).await?;
             tell(&format!("{module}: {}", module_line(&uploaded)));
-            text(&uploaded, "sha256").to_owned()
+            uploaded.sha256
         }
     })
 }
@@ -310,13 +309,12 @@ fn request(args: &DeployArgs) -> anyhow::Result<Value> {
     Ok(body)
 }
 
-/// Uploads a file, or else the example of that name, and returns the module's description.
-pub(super) async fn upload(api: &HttpClient, file: &Path) -> anyhow::Result<Value> {
-    let bytes = match file.to_str().and_then(examples::find) {
-        Some(example) if !file.is_file() => Bytes::from_static(example),
-        _ => read_module(file)?,
-    };
-    api.upload(bytes).await
+/// The module in a file, or else the example of that name.
+pub(super) fn file_or_example(file: &Path) -> anyhow::Result<Bytes> {
+    match file.to_str().and_then(examples::find) {
+        Some(example) if !file.is_file() => Ok(Bytes::from_static(example)),
+        _ => read_module(file),
+    }
 }
 
 pub(crate) fn read_module(file: &Path) -> anyhow::Result<Bytes> {

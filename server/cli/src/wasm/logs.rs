@@ -3,6 +3,8 @@
 //! `--follow` reads server-sent events, one per log entry. An oversized event is an error.
 
 use anyhow::Context;
+use api::processor_logs::{LogEntries, ProcessorLogEntry};
+use api::processor_status::ProcessorStatus;
 use clap::Args;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -10,10 +12,9 @@ use model::rfc3339::utc;
 use serde_json::Value;
 
 use super::Processor;
-use super::show::text;
-use crate::http::{HttpClient, HttpError, items};
+use crate::http::{HttpClient, HttpError, document, items};
 use crate::options::OutputArgs;
-use crate::output::{print_line, tell};
+use crate::output::{api_name, print_line, tell};
 use crate::stop::Stop;
 
 /// Maximum size of an event, well above that of any log entry.
@@ -54,26 +55,28 @@ pub(super) async fn run(api: &HttpClient, args: LogsArgs) -> anyhow::Result<()> 
         let stream = api.open(&path).await?;
         return follow(stream, json).await;
     }
-    let found = api.get(&path).await?;
-    if let Some(count) = found["left_out"].as_u64().filter(|count| *count > 0) {
+
+    let response = api.get(&path).await?;
+    if let Some(left_out) = response["left_out"].as_u64().filter(|count| *count > 0) {
         tell(&format!(
-            "{count} entries were dropped because the module exceeded the log rate limit"
+            "{left_out} entries were dropped because the module exceeded the log rate limit"
         ));
     }
-    for entry in items(&found["entries"]) {
-        print_line(&render(entry, json))?;
+    for entry in items(&response["entries"]) {
+        print_line(&render(entry, json)?)?;
     }
     Ok(())
 }
 
 /// A broker has only the log of its own tasks.
 async fn tell_of_other_brokers(api: &HttpClient, name: &Processor) -> anyhow::Result<()> {
-    let logs = api.get(&format!("{}/logs?limit=1", name.path())).await?;
-    let Some(broker) = logs["broker"].as_i64() else {
+    let logs: LogEntries = api.get_document(&format!("{}/logs?limit=1", name.path())).await?;
+    let Some(broker) = logs.broker else {
         return Ok(());
     };
-    let status = api.get(&format!("{}/status", name.path())).await?;
-    if items(&status["tasks"]).iter().any(|task| task["broker"] != broker) {
+
+    let status: ProcessorStatus = api.get_document(&format!("{}/status", name.path())).await?;
+    if status.tasks.iter().any(|task| task.broker != broker) {
         tell(&format!(
             "this is the log of broker {broker} only; `wasm status` shows where the other tasks run"
         ));
@@ -96,10 +99,10 @@ async fn follow(mut stream: Incoming, json: bool) -> anyhow::Result<()> {
         for (name, data) in events.take(data)? {
             let value: Value = serde_json::from_str(&data).context("a log event is not valid JSON")?;
             if name == "error" {
-                return Err(HttpError::Refused(text(&value, "detail").to_owned()).into());
+                return Err(HttpError::Refused(value["detail"].as_str().unwrap_or("-").to_owned()).into());
             }
             if value.get("message").is_some() {
-                stop.print((render(&value, json) + "\n").into_bytes()).await?;
+                stop.print((render(&value, json)? + "\n").into_bytes()).await?;
             }
         }
     }
@@ -107,21 +110,20 @@ async fn follow(mut stream: Incoming, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn render(entry: &Value, json: bool) -> String {
-    if json { entry.to_string() } else { line(entry) }
+fn render(entry: &Value, json: bool) -> anyhow::Result<String> {
+    Ok(if json {
+        entry.to_string()
+    } else {
+        line(&document(entry)?)
+    })
 }
 
 /// Formats time, level, partition, message and fields on one line. Line breaks are escaped.
-fn line(entry: &Value) -> String {
-    let time = entry["time"].as_i64().map_or_else(|| "-".to_owned(), utc);
-    let partition = entry["partition"].as_i64();
-    let mut line = format!("{time} {:<5}", text(entry, "level"));
-    if let Some(partition) = partition {
-        line.push_str(&format!(" {partition}"));
-    }
-    line.push_str(&format!(" {}", text(entry, "message")));
-    for field in items(&entry["fields"]) {
-        line.push_str(&format!(" {}={}", text(field, "name"), text(field, "value")));
+fn line(entry: &ProcessorLogEntry) -> String {
+    let level = api_name(&entry.level);
+    let mut line = format!("{} {level:<5} {} {}", utc(entry.time), entry.partition, entry.message);
+    for field in &entry.fields {
+        line.push_str(&format!(" {}={}", field.name, field.value));
     }
     crate::output::printable(&line)
 }
@@ -199,8 +201,9 @@ mod tests {
     fn an_entry_is_one_line() {
         let entry = json!({"sequence": 3, "time": 978_307_200_000_i64, "partition": 2, "level": "warn",
             "message": "two\nlines", "fields": [{"name": "a", "value": "b"}]});
-        assert_eq!(line(&entry), "2001-01-01T00:00:00.000Z warn  2 two\\nlines a=b");
-        let without_partition = json!({"time": 5, "level": "info", "message": "m"});
-        assert_eq!(line(&without_partition), "1970-01-01T00:00:00.005Z info  m");
+        assert_eq!(
+            render(&entry, false).unwrap(),
+            "2001-01-01T00:00:00.000Z warn  2 two\\nlines a=b"
+        );
     }
 }

@@ -1,18 +1,20 @@
 //! `wasm replay`, `shadow`, `compare`, `promote` and `rollback`.
 
+use api::comparison::{Comparison, ComparisonGap, ResultDifference, RowPreview};
 use clap::{Args, Subcommand};
 use deployment::records::From;
 use hyper::Method;
 use model::TopicName;
+use model::rfc3339::utc;
 use serde_json::{Value, json};
 
 use super::Processor;
 use super::deploy::{begin, find_or_upload};
-use super::show::{cell, processors, text, time};
+use super::show::processors;
 use crate::config::{key_value, topic_name};
-use crate::http::{HttpClient, Payload, items};
+use crate::http::{HttpClient, Payload, document};
 use crate::options::{ConfirmArgs, OutputArgs};
-use crate::output::{Table, joined, print_json, print_line, tell};
+use crate::output::{Table, api_name, cell, one_line, print_json, print_line, tell};
 use crate::time::time_argument;
 
 #[derive(Subcommand, Debug)]
@@ -108,12 +110,13 @@ async fn change(
     done: &str,
 ) -> anyhow::Result<()> {
     let path = format!("{}/{route}", args.name.path());
-    let (_, processor) = api.send(method, &path, Payload::Json(body)).await?;
-    tell(&format!("{} {done}", text(&processor, "name")));
+    let (_, response) = api.send(method, &path, Payload::Json(body)).await?;
+    tell(&format!("{} {done}", response["name"].as_str().unwrap_or("-")));
+
     if args.output.is_json() {
-        return print_json(&processor);
+        return print_json(&response);
     }
-    processors(std::slice::from_ref(&processor)).print()
+    processors(&[document(&response)?]).print()
 }
 
 async fn shadow(api: &HttpClient, args: ShadowArgs) -> anyhow::Result<()> {
@@ -140,52 +143,53 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
         .filter_map(|(name, time)| Some(format!("{name}={}", deployment::given_time::unambiguous(time?))))
         .collect();
     let path = format!("{}/shadow/comparison?{}", args.processor.name.path(), query.join("&"));
-    let found = api.get(&path).await?;
+    let response = api.get(&path).await?;
     if args.processor.output.is_json() {
-        return print_json(&found);
+        return print_json(&response);
     }
-    let counts = ["same", "changed", "missing", "extra"].map(|kind| format!("{} {kind}", found[kind]));
-    print_line(&counts.join(", "))?;
-    if let Some(examples) = found["examples"].as_array().filter(|it| !it.is_empty()) {
+
+    let found: Comparison = document(&response)?;
+    print_line(&format!(
+        "{} same, {} changed, {} missing, {} extra",
+        found.same, found.changed, found.missing, found.extra
+    ))?;
+    if !found.examples.is_empty() {
         print_line("")?;
-        print_examples(examples)?;
+        print_examples(&found.examples)?;
     }
-    for gap in items(&found["incomplete_because"]) {
-        let reason = match gap.as_str().unwrap_or_default() {
-            "processor_behind" => "the processor has not reached the end of its input",
-            "shadow_behind" => "the shadow has not reached the end of its input",
-            "limit_reached" => "there are too many results; use --since",
-            "results_deleted" => "an output topic has lost its oldest results; use --since",
-            "settings_differ" => "the processor's settings have changed; start the shadow again",
-            other => other,
+
+    for gap in found.incomplete_because {
+        let reason = match gap {
+            ComparisonGap::ProcessorBehind => "the processor has not reached the end of its input",
+            ComparisonGap::ShadowBehind => "the shadow has not reached the end of its input",
+            ComparisonGap::LimitReached => "there are too many results; use --since",
+            ComparisonGap::ResultsDeleted => "an output topic has lost its oldest results; use --since",
+            ComparisonGap::SettingsDiffer => "the processor's settings have changed; start the shadow again",
         };
         tell(&format!("the comparison is incomplete: {reason}"));
     }
     Ok(())
 }
 
-fn print_examples(examples: &[Value]) -> anyhow::Result<()> {
-    let value = |result: &Value| match result.get("value") {
-        Some(Value::Null) => "tombstone".to_owned(),
-        _ => cell(result, "value"),
-    };
+fn print_examples(examples: &[ResultDifference]) -> anyhow::Result<()> {
+    let key = |result: &RowPreview| result.key.as_deref().map(one_line);
+    let value = |result: &RowPreview| one_line(result.value.as_deref().unwrap_or("tombstone"));
+
     Table::of(examples)
-        .column("KIND", |example| cell(example, "kind"))
-        .column("KEY", |example| cell(either_result(example), "key"))
-        .column("WINDOW START", |example| time(example, "window_start"))
-        .column("TIMESTAMP", |example| time(either_result(example), "timestamp"))
-        .column("PROCESSOR", |example| value(&example["processor"]))
-        .column("SHADOW", |example| value(&example["shadow"]))
+        .column("KIND", |example| api_name(&example.kind))
+        .column("KEY", |example| cell(either_result(example).and_then(key)))
+        .column("WINDOW START", |example| cell(example.window_start.map(utc)))
+        .column("TIMESTAMP", |example| {
+            cell(either_result(example).map(|result| utc(result.timestamp)))
+        })
+        .column("PROCESSOR", |example| cell(example.processor.as_ref().map(value)))
+        .column("SHADOW", |example| cell(example.shadow.as_ref().map(value)))
         .column("CHANGED HEADERS", |example| {
-            let headers = items(&example["changed_headers"]).iter().filter_map(Value::as_str);
-            joined(headers, ", ").replace(char::is_control, " ")
+            one_line(&example.changed_headers.join(", "))
         })
         .print()
 }
 
-fn either_result(example: &Value) -> &Value {
-    match &example["processor"] {
-        Value::Null => &example["shadow"],
-        result => result,
-    }
+fn either_result(example: &ResultDifference) -> Option<&RowPreview> {
+    example.processor.as_ref().or(example.shadow.as_ref())
 }

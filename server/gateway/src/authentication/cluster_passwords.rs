@@ -29,7 +29,7 @@ pub(super) struct ClusterPasswords {
 
 /// A password that the cluster has accepted.
 #[derive(Debug)]
-pub(crate) struct Accepted {
+pub struct Accepted {
     password: Secret,
     is_used: AtomicBool,
     has_ended: AtomicBool,

@@ -12,27 +12,27 @@ use crate::base_url::base_url;
 /// Another site cannot make a browser send this header without a CORS preflight.
 pub(crate) const CSRF: HeaderName = HeaderName::from_static("x-millstream-csrf");
 
-pub(crate) struct Cookie {
+pub struct Cookie {
     name: &'static str,
     same_site: &'static str,
-    pub(crate) lifetime: Duration,
+    pub lifetime: Duration,
 }
 
-pub(crate) const SESSION: Cookie = Cookie {
+pub const SESSION: Cookie = Cookie {
     name: "millstream_session",
     same_site: "Strict",
     lifetime: Duration::from_hours(12),
 };
 
 /// A single sign-on in progress. The browser must send it when it comes back from the provider's site.
-pub(crate) const SIGN_ON: Cookie = Cookie {
+pub const SIGN_ON: Cookie = Cookie {
     name: "millstream_sign_on",
     same_site: "Lax",
     lifetime: Duration::from_mins(10),
 };
 
 impl Cookie {
-    pub(crate) fn read<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
+    pub fn read<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
         // Another application on this host may have cookies that are not ASCII.
         let pairs = headers
             .get_all(COOKIE)
@@ -44,7 +44,7 @@ impl Cookie {
     }
 
     /// An empty value deletes the cookie. The value and the path must be ASCII without `;`.
-    pub(crate) fn set(&self, request: &HeaderMap, value: &str, path: Option<&str>) -> (HeaderName, HeaderValue) {
+    pub fn set(&self, request: &HeaderMap, value: &str, path: Option<&str>) -> (HeaderName, HeaderValue) {
         let Cookie { name, same_site, .. } = self;
         let seconds = if value.is_empty() { 0 } else { self.lifetime.as_secs() };
         let mut text = format!("{name}={value}; Max-Age={seconds}; HttpOnly; SameSite={same_site}");

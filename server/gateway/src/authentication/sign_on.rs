@@ -65,17 +65,17 @@ enum SecretIn {
 
 /// One login, as its cookie holds it.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Attempt {
+pub struct Attempt {
     secret: String,
     /// The URL of this node as the browser knows it, without a slash at the end.
     pub(crate) server: String,
     /// The page to come back to, below `/ui/`.
-    pub(crate) page: String,
+    pub page: String,
 }
 
 impl Attempt {
     /// `None` if a part could not stand in a header, or would lead elsewhere.
-    pub(crate) fn new(server: &str, page: &str) -> Option<Self> {
+    pub fn new(server: &str, page: &str) -> Option<Self> {
         let attempt = Attempt {
             secret: URL_SAFE_NO_PAD.encode(tls::random()),
             server: server.trim_end_matches('/').to_owned(),
@@ -84,23 +84,23 @@ impl Attempt {
         attempt.is_valid().then_some(attempt)
     }
 
-    pub(crate) fn encode(&self) -> String {
+    pub fn encode(&self) -> String {
         URL_SAFE_NO_PAD.encode(serde_json::to_vec(self).expect("texts are JSON"))
     }
 
-    pub(crate) fn decode(cookie: &str) -> Option<Self> {
+    pub fn decode(cookie: &str) -> Option<Self> {
         let attempt: Attempt = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(cookie).ok()?).ok()?;
         attempt.is_valid().then_some(attempt)
     }
 
     /// The path prefix of a reverse proxy.
-    pub(crate) fn prefix(&self) -> &str {
+    pub fn prefix(&self) -> &str {
         let rest = self.server.split_once("://").map_or("", |(_, rest)| rest);
         rest.find('/').map_or("", |at| &rest[at..])
     }
 
     /// Whether an answer belongs to this login. Only the provider and the browser know the state.
-    pub(crate) fn has_state(&self, state: &str) -> bool {
+    pub fn has_state(&self, state: &str) -> bool {
         is_equal(state.as_bytes(), self.derived("state").as_bytes())
     }
 
@@ -138,7 +138,7 @@ impl SignOn {
     }
 
     /// Where the browser logs in.
-    pub(crate) async fn authorization_url(&self, attempt: &Attempt) -> Result<String, Problem> {
+    pub async fn authorization_url(&self, attempt: &Attempt) -> Result<String, Problem> {
         let endpoint = self.endpoints().await?.authorization_endpoint;
         let query = form(&[
             ("response_type", "code"),
@@ -160,7 +160,7 @@ impl SignOn {
     }
 
     /// The user that the provider has logged in.
-    pub(crate) async fn finish(&self, attempt: &Attempt, state: &str, code: &str) -> Result<String, Problem> {
+    pub async fn finish(&self, attempt: &Attempt, state: &str, code: &str) -> Result<String, Problem> {
         if !attempt.has_state(state) {
             return Err(unauthenticated("this answer belongs to another login; log in again"));
         }
@@ -272,7 +272,7 @@ fn json_of(response: &Response<Bytes>) -> Result<Value, Problem> {
 
 /// `error` is a code of RFC 6749. Any other text could be made up, and is not repeated. `description` must be known to come from the
 /// provider.
-pub(crate) fn refused(error: &str, description: Option<&str>) -> Problem {
+pub fn refused(error: &str, description: Option<&str>) -> Problem {
     let is_code = error.len() <= 40 && error.bytes().all(|it| it.is_ascii_lowercase() || it == b'_');
     let code = if is_code { error } else { "unknown_error" };
     let mut detail = format!("the identity provider has refused the login with {code}");

@@ -35,7 +35,7 @@ const STALE_AFTER: Duration = Duration::from_secs(30);
 const READ_WAIT_MAX: Duration = Duration::from_secs(2);
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(10);
 
-pub(crate) struct TokenStore {
+pub struct TokenStore {
     accounts: Accounts,
     authorizer: Authorizer,
     /// The lapses of the lease after which this broker has caught up.
@@ -56,11 +56,11 @@ pub(crate) struct Node {
 }
 
 /// What a caller chooses about a token.
-pub(crate) struct NewToken {
-    pub(crate) kind: Kind,
-    pub(crate) name: String,
-    pub(crate) lifetime_ms: i64,
-    pub(crate) rights: Option<Vec<Right>>,
+pub struct NewToken {
+    pub kind: Kind,
+    pub name: String,
+    pub lifetime_ms: i64,
+    pub rights: Option<Vec<Right>>,
 }
 
 impl TokenStore {
@@ -146,12 +146,12 @@ impl TokenStore {
             .ok_or_else(|| unavailable("cannot read"))
     }
 
-    pub(crate) fn check(&self, token: &Stored) -> Result<(), Ended> {
+    pub fn check(&self, token: &Stored) -> Result<(), Ended> {
         token.check(&self.accounts.users(), now())
     }
 
     /// The API tokens, with those that another broker has just made.
-    pub(crate) async fn list(&self) -> Result<Vec<Stored>, Problem> {
+    pub async fn list(&self) -> Result<Vec<Stored>, Problem> {
         self.catch_up().await?;
         let known = self.known.borrow();
         Ok(known.iter().filter(|token| token.kind == Kind::Api).cloned().collect())
@@ -184,7 +184,7 @@ impl TokenStore {
         Ok((Secret::new(format!("{PREFIX}{secret}_{offset}")), stored))
     }
 
-    pub(crate) async fn revoke(&self, id: &str) -> Result<(), Problem> {
+    pub async fn revoke(&self, id: &str) -> Result<(), Problem> {
         let written = within_time(self.write(vec![record(id, None)])).await;
         written.map(drop).map_err(|problem| match problem.status() {
             StatusCode::SERVICE_UNAVAILABLE => {

@@ -28,9 +28,9 @@ const COMMIT_PAUSE: Duration = Duration::from_millis(200);
 /// A request on a new connection can overtake the reset of the old one by this much.
 const RESET_WAIT: Duration = Duration::from_millis(10);
 
-pub(crate) struct Consumer {
+pub struct Consumer {
     pub(crate) id: ConsumerId,
-    pub(crate) settings: Settings,
+    pub settings: Settings,
     pub(super) client: Client,
     pub(super) context: CallContext,
     pub(super) fetches: Arc<Turns>,
@@ -117,7 +117,7 @@ impl Consumer {
     }
 
     /// Changes what the consumer reads. The driver applies the change.
-    pub(crate) fn set_source(&self, source: Source) -> Result<(), Error> {
+    pub fn set_source(&self, source: Source) -> Result<(), Error> {
         self.update(|state| {
             if !state.source.can_become(&source) {
                 let detail = "a list of topics, a pattern and assigned partitions exclude each other; delete the \
@@ -135,7 +135,7 @@ impl Consumer {
         })
     }
 
-    pub(crate) fn topics(&self) -> BTreeSet<TopicName> {
+    pub fn topics(&self) -> BTreeSet<TopicName> {
         self.view(|state| match &state.source {
             Source::Topics(topics) => topics.clone(),
             _ => state.matched.clone(),
@@ -143,18 +143,18 @@ impl Consumer {
     }
 
     /// The assigned partitions, or `None` during a rebalance.
-    pub(crate) fn assignment(&self) -> Option<Vec<TopicPartition>> {
+    pub fn assignment(&self) -> Option<Vec<TopicPartition>> {
         self.view(|state| state.is_stable().then(|| state.progress.assigned().cloned().collect()))
     }
 
     /// The consumer fetches as its creator. An ACL may allow that address, and not the one of this request.
-    pub(crate) fn authorize(&self, caller: &CallContext, page: &Page) -> Result<(), client::Error> {
+    pub fn authorize(&self, caller: &CallContext, page: &Page) -> Result<(), client::Error> {
         let mut topics = page.records.iter().map(|(partition, _)| &partition.topic);
         topics.try_for_each(|topic| self.client.authorize(caller, security::Operation::Read, topic))
     }
 
     /// Waits until the consumer has the assignment for its source.
-    pub(crate) async fn await_assignment(&self) -> Result<(), Error> {
+    pub async fn await_assignment(&self) -> Result<(), Error> {
         let is_stable = self
             .reaches(Instant::now() + REBALANCE_WAIT_MAX, State::is_stable)
             .await?;
@@ -162,7 +162,7 @@ impl Consumer {
     }
 
     /// Moves all of the positions, or none.
-    pub(crate) async fn seek(&self, starts: Vec<(TopicPartition, Start)>) -> Result<(), Error> {
+    pub async fn seek(&self, starts: Vec<(TopicPartition, Start)>) -> Result<(), Error> {
         self.await_assignment().await?;
         let check = |state: &State| self.check_assigned(state, starts.iter().map(|(partition, _)| partition));
         self.view(check)?;
@@ -177,7 +177,7 @@ impl Consumer {
     }
 
     /// Commits `wanted`, or everything that the client has got so far. Returns the offsets that were stored.
-    pub(crate) async fn commit(&self, wanted: Option<Commit>, received: Option<u64>) -> Result<Offsets, Error> {
+    pub async fn commit(&self, wanted: Option<Commit>, received: Option<u64>) -> Result<Offsets, Error> {
         let deadline = Instant::now() + REBALANCE_WAIT_MAX;
         let is_implicit = wanted.is_none();
         if is_implicit && self.settings.delivery != Delivery::UntilCommitted {
@@ -220,7 +220,7 @@ impl Consumer {
     }
 
     /// Leaves the group and releases the name.
-    pub(crate) async fn close(&self, received: Option<u64>) {
+    pub async fn close(&self, received: Option<u64>) {
         self.await_reset().await;
         self.update(|state| {
             self.settle_last_page(state, received);
@@ -397,7 +397,7 @@ impl Consumer {
         self.id.unknown()
     }
 
-    pub(crate) fn rebalancing(&self) -> Error {
+    pub fn rebalancing(&self) -> Error {
         Error::Rebalancing(self.id.group.clone())
     }
 
@@ -429,7 +429,7 @@ impl Consumer {
 }
 
 /// A request's use of a consumer. The consumer does not expire while it has a lease.
-pub(crate) struct Lease(Arc<Consumer>);
+pub struct Lease(Arc<Consumer>);
 
 impl Lease {
     /// `None` if the consumer is closing.

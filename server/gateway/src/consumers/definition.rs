@@ -17,14 +17,14 @@ const IDLE_TIMEOUT_MS_DEFAULT: u64 = 300_000;
 
 /// Each API has its own consumer names.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Api {
+pub enum Api {
     Native,
     RestProxy,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct ConsumerId {
-    pub(crate) group: GroupId,
+pub struct ConsumerId {
+    pub group: GroupId,
     pub(crate) api: Api,
     pub(crate) name: String,
     /// Each user has their own names, so nobody else can use a consumer.
@@ -34,7 +34,7 @@ pub(crate) struct ConsumerId {
 }
 
 impl ConsumerId {
-    pub(crate) fn new(caller: &CallContext, api: Api, group: &str, name: &str) -> Result<Self, Error> {
+    pub fn new(caller: &CallContext, api: Api, group: &str, name: &str) -> Result<Self, Error> {
         let group = group_id(group)?;
         // Clients remove `.` and `..` from a path.
         if matches!(name, "" | "." | "..") || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
@@ -64,26 +64,26 @@ impl ConsumerId {
         Error::Unknown(self.group.clone(), self.name.clone())
     }
 
-    pub(crate) fn exists(&self) -> Error {
+    pub fn exists(&self) -> Error {
         Error::Exists(self.group.clone(), self.name.clone())
     }
 }
 
 /// The settings that are fixed when a consumer is created.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Settings {
-    pub(crate) delivery: Delivery,
-    pub(crate) reset: Reset,
-    pub(crate) isolation: Isolation,
-    pub(crate) idle_timeout: Duration,
+pub struct Settings {
+    pub delivery: Delivery,
+    pub reset: Reset,
+    pub isolation: Isolation,
+    pub idle_timeout: Duration,
     /// The format, default wait and minimum size of a read. The native API sets them with each request instead.
-    pub(crate) format: Embedded,
-    pub(crate) wait: Duration,
-    pub(crate) bytes_min: usize,
+    pub format: Embedded,
+    pub wait: Duration,
+    pub bytes_min: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Delivery {
+pub enum Delivery {
     /// Each read starts at the last commit.
     UntilCommitted,
     /// Each read continues after the previous one.
@@ -94,19 +94,19 @@ pub(crate) enum Delivery {
 
 /// `auto.offset.reset`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Reset {
+pub enum Reset {
     Earliest,
     Latest,
     Fail,
 }
 
-pub(crate) fn group_id(name: &str) -> Result<GroupId, Error> {
+pub fn group_id(name: &str) -> Result<GroupId, Error> {
     let id = GroupId::new(name).filter(|_| name.len() <= GROUP_BYTES_MAX);
     id.ok_or_else(|| Error::InvalidName(format!("the group name must have 1 to {GROUP_BYTES_MAX} bytes")))
 }
 
 /// Validates a requested idle timeout.
-pub(crate) fn idle_timeout(millis: Option<u64>) -> Result<Duration, String> {
+pub fn idle_timeout(millis: Option<u64>) -> Result<Duration, String> {
     match millis.unwrap_or(IDLE_TIMEOUT_MS_DEFAULT) {
         millis if IDLE_TIMEOUT_MS.contains(&millis) => Ok(Duration::from_millis(millis)),
         _ => Err(format!(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{BrokerId, GroupId};
 
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error("{0}")]
     InvalidName(String),
     #[error("{0}")]

@@ -28,7 +28,7 @@ use crate::authentication::{Authenticator, forwarded};
 use crate::receipt::Receipt;
 
 /// The cluster and broker that a forwarded request is meant for.
-pub(crate) const FORWARDED_TO: HeaderName = HeaderName::from_static("x-millstream-forwarded-to");
+pub const FORWARDED_TO: HeaderName = HeaderName::from_static("x-millstream-forwarded-to");
 const CONNECT_WAIT_MAX: Duration = Duration::from_secs(5);
 const PROBE_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Longer than any read.
@@ -47,7 +47,7 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// The other brokers of the cluster. On a worker, the other workers take their place.
 #[derive(Clone)]
-pub(crate) struct Peers {
+pub struct Peers {
     client: Client,
     plugins: Arc<Plugins>,
     own: Option<BrokerId>,
@@ -76,7 +76,7 @@ struct Connection {
     keys: Option<(Option<ForwardingKeys>, Instant)>,
 }
 
-pub(crate) enum Forwarded {
+pub enum Forwarded {
     Answered(Response<Bytes>),
     /// The broker does not run the consumer, and has not acted on the request.
     NotThere,
@@ -84,7 +84,7 @@ pub(crate) enum Forwarded {
     Failed(Error),
 }
 
-pub(crate) enum Search {
+pub enum Search {
     Found(BrokerId),
     Nowhere,
     /// A live broker did not answer.
@@ -114,7 +114,7 @@ impl Peers {
         }
     }
 
-    pub(crate) async fn cluster_id(&self) -> Result<&str, client::Error> {
+    pub async fn cluster_id(&self) -> Result<&str, client::Error> {
         let ask = || async {
             self.client
                 .describe_cluster(&CallContext::node())
@@ -172,7 +172,7 @@ impl Peers {
     }
 
     /// Sends a request to each of the other brokers, and waits for all answers.
-    pub(crate) async fn ask_all(
+    pub async fn ask_all(
         &self,
         caller: &CallContext,
         request: impl Fn(BrokerId) -> Request<Bytes>,
@@ -186,7 +186,7 @@ impl Peers {
         Ok(asked.join_all().await)
     }
 
-    pub(crate) async fn forward(
+    pub async fn forward(
         &self,
         caller: &CallContext,
         broker: BrokerId,

@@ -22,8 +22,8 @@ use crate::read::within_budget;
 use crate::receipt::Receipt;
 use crate::response_memory;
 
-pub(crate) const PAGE_RECORDS_MAX: usize = 10_000;
-pub(crate) const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub const PAGE_RECORDS_MAX: usize = 10_000;
+pub const PAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Partitions are fetched in turn, so this bounds the latency of a page.
 const FETCHES_PER_ROUND_MAX: usize = 64;
 const FETCH_BYTES_MAX: usize = 1024 * 1024;
@@ -35,22 +35,22 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const MEMBERSHIP_CHECK_WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReadLimits {
-    pub(crate) records_max: usize,
+pub struct ReadLimits {
+    pub records_max: usize,
     /// The size of keys, values and headers. The first record may exceed it.
-    pub(crate) bytes_max: usize,
-    pub(crate) wait: Duration,
+    pub bytes_max: usize,
+    pub wait: Duration,
 }
 
 /// Records that were fetched but not yet sent.
 #[derive(Default)]
-pub(crate) struct Page {
-    pub(crate) records: Vec<(TopicPartition, Vec<Record>)>,
+pub struct Page {
+    pub records: Vec<(TopicPartition, Vec<Record>)>,
     /// The position after this page, for each partition in which it moves.
     pub(crate) next: Offsets,
     /// The offsets that were deleted before the consumer read them.
     pub(crate) deleted_unread: Vec<(TopicPartition, Range<Offset>)>,
-    pub(crate) receipt: Receipt,
+    pub receipt: Receipt,
     leader_epochs: Epochs,
     count: usize,
     bytes: usize,
@@ -61,7 +61,7 @@ pub(crate) struct Page {
 
 impl Page {
     /// Adds as many records as the limits allow.
-    pub(crate) fn add(&mut self, partition: &TopicPartition, fetched: Fetched, limits: &ReadLimits) {
+    pub fn add(&mut self, partition: &TopicPartition, fetched: Fetched, limits: &ReadLimits) {
         let (mut next, mut taken) = (fetched.next, Vec::new());
         for record in fetched.records {
             let bytes = self.bytes + payload_bytes(&record);
@@ -125,7 +125,7 @@ fn payload_bytes(record: &Record) -> usize {
 impl Consumer {
     /// Returns as soon as there are records, or with none after the wait. A read with the same `received` as the last one starts
     /// where that one did.
-    pub(crate) async fn read(&self, limits: &ReadLimits, received: Option<u64>) -> Result<Page, Error> {
+    pub async fn read(&self, limits: &ReadLimits, received: Option<u64>) -> Result<Page, Error> {
         self.await_reset().await;
         let read = self.update(|state| {
             state.last_page.check(received)?;
@@ -175,7 +175,7 @@ impl Consumer {
 
     /// Moves the positions past the page. If this returns false, the page is outdated and must not be sent.
     #[must_use]
-    pub(crate) fn hand_over(&self, page: &Page) -> bool {
+    pub fn hand_over(&self, page: &Page) -> bool {
         self.update(|state| {
             let is_current = page.hand_over(state, &page.next);
             if is_current && self.settings.delivery == Delivery::UntilCommitted {
@@ -188,7 +188,7 @@ impl Consumer {
     /// Like [`Consumer::hand_over`], for a counted read. Returns the offsets at which the response must end.
     ///
     /// The node cannot tell which attempt of a read reaches the client, so none goes further than an earlier one.
-    pub(crate) fn offer(&self, page: &Page) -> Result<Offsets, Error> {
+    pub fn offer(&self, page: &Page) -> Result<Offsets, Error> {
         self.update(|state| {
             if state.reads != page.read {
                 let detail = "another read of this instance began meanwhile; repeat this one with the same `received`";

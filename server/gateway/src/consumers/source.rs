@@ -9,12 +9,12 @@ use regex_lite::{Regex, RegexBuilder};
 use super::error::Error;
 
 /// Maximum topics that a subscription lists.
-pub(crate) const TOPICS_MAX: usize = 1000;
+pub const TOPICS_MAX: usize = 1000;
 const PATTERN_BYTES_MAX: usize = 1024;
 const COMPILED_PATTERN_BYTES_MAX: usize = 64 * 1024;
 
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(crate) enum Source {
+pub enum Source {
     #[default]
     Nothing,
     Topics(BTreeSet<TopicName>),
@@ -24,7 +24,7 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    pub(crate) fn pattern(text: &str) -> Result<Self, Error> {
+    pub fn pattern(text: &str) -> Result<Self, Error> {
         if text.len() > PATTERN_BYTES_MAX {
             return Err(Error::InvalidPattern(format!(
                 "is longer than {PATTERN_BYTES_MAX} bytes"
@@ -54,7 +54,7 @@ impl Source {
 
 /// A regular expression for whole topic names.
 #[derive(Clone, Debug)]
-pub(crate) struct Pattern(Arc<Regex>);
+pub struct Pattern(Arc<Regex>);
 
 impl Pattern {
     /// Internal topics never match.

@@ -17,28 +17,28 @@ use protocol::messages::describe_configs_response::{
 use super::{FakeNode, Log, NODE_ID};
 
 /// The replication factor of internal topics.
-pub(crate) const INTERNAL_REPLICATION: i16 = 1;
+pub const INTERNAL_REPLICATION: i16 = 1;
 
 const RESOURCE_TOPIC: i8 = 2;
 
 /// The requested settings of a created topic.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Created {
-    pub(crate) name: String,
-    pub(crate) partitions: i32,
-    pub(crate) replication_factor: i16,
+pub struct Created {
+    pub name: String,
+    pub partitions: i32,
+    pub replication_factor: i16,
     /// As in `cleanup.policy=compact`.
-    pub(crate) configs: Vec<String>,
+    pub configs: Vec<String>,
 }
 
 impl FakeNode {
     /// The topics that were created so far, in their order.
-    pub(crate) fn created(&self) -> Vec<Created> {
+    pub fn created(&self) -> Vec<Created> {
         self.created.lock().unwrap().clone()
     }
 
     /// How many partitions a topic has, if it is there.
-    pub(crate) fn partitions(&self, name: &str) -> Option<usize> {
+    pub fn partitions(&self, name: &str) -> Option<usize> {
         self.topics.lock().unwrap().get(name).map(Vec::len)
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::processor_status::{TaskState, lag};
 use client::clock::now;
 use deployment::running::{ProcessorStatus, TaskStatus};
 use model::BrokerId;
@@ -13,7 +14,6 @@ use processors::Plugins;
 use processors::coders::Coders;
 
 use super::Figure;
-use crate::task_state::{TaskState, lag};
 
 /// Maximum processors exported.
 const PROCESSORS_MAX: usize = 1000;

@@ -1,7 +1,7 @@
 //! Why a read or a search fails.
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     /// A search needs a schema, and the registry cannot be read.
     #[error("{}", .0.detail())]
     Registry(crate::problem::Problem),

@@ -10,13 +10,13 @@ use memory::{Charge, Overdraft, Purpose};
 use crate::response_memory;
 
 /// Drop it before the next fetch, which may wait for the same memory.
-pub(crate) struct FetchMemory {
+pub struct FetchMemory {
     charge: Charge,
     overdraft: Option<Overdraft>,
 }
 
 /// Calls `fetch` once or twice. If there are many records, it also waits for room for a response.
-pub(crate) async fn within_budget<F>(fetch: impl Fn() -> F) -> Result<(Fetched, FetchMemory), client::Error>
+pub async fn within_budget<F>(fetch: impl Fn() -> F) -> Result<(Fetched, FetchMemory), client::Error>
 where
     F: Future<Output = Result<Fetched, client::Error>>,
 {

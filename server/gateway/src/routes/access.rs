@@ -39,6 +39,8 @@ use crate::problem::Problem;
 use crate::receipt::Receipt;
 use crate::schema_access::subject_right;
 
+/// The most ACLs that one request may add.
+pub const ACLS_MAX: usize = 1_000;
 /// How often a silent event stream checks its caller.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A body that comes with its head needs no second check.
@@ -273,7 +275,7 @@ impl Pass {
 
 impl Shared {
     /// Whether the caller passes `rule` for the resource of this name.
-    pub(super) fn allows(&self, caller: &CallContext, rule: Rule, name: &str) -> bool {
+    pub fn allows(&self, caller: &CallContext, rule: Rule, name: &str) -> bool {
         let authorizer = self.client.authorizer();
         let allows =
             |operation, resource: Resource<'_>| authorizer.allows(caller, operation, resource).then_some(()).ok_or(());
@@ -290,7 +292,7 @@ impl Shared {
     }
 
     /// The reasons in a status can quote records.
-    pub(super) fn hide_reasons(&self, caller: &CallContext, status: &mut ProcessorStatus) {
+    pub fn hide_reasons(&self, caller: &CallContext, status: &mut ProcessorStatus) {
         if !self.allows(caller, Rule::ProcessorRecords, status.deployed.name.as_str()) {
             status.hide_reasons();
         }
@@ -330,4 +332,11 @@ impl Shared {
             }
         }
     }
+}
+
+/// A token with a limit could give itself the rights that it lacks.
+pub fn refuse_limited(caller: &CallContext) -> Result<(), Problem> {
+    let detail = "a token with limited rights cannot change users or ACLs";
+    let refusal = || Problem::new(StatusCode::FORBIDDEN, "token_not_allowed", detail);
+    caller.limit.is_none().then_some(()).ok_or_else(refusal)
 }

@@ -235,7 +235,9 @@ impl ReadRecord {
 ///
 /// With `accept: application/x-ndjson`, each line is a record and the cursor is in the `x-next-cursor` header. The header
 /// `x-held-back-partitions` replaces the field `held_back_partitions`.
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/records",
     tag = "records",
     operation_id = "consume",
     params(
@@ -338,12 +340,12 @@ pub(super) fn held_back_header(partitions: &BTreeSet<PartitionIndex>) -> Option<
     (!names.is_empty()).then(|| [(HELD_BACK, names.join(","))])
 }
 
-pub(super) fn wants_stream(headers: &HeaderMap) -> bool {
+pub fn wants_stream(headers: &HeaderMap) -> bool {
     accepts(headers, ACCEPT, EVENT_STREAM)
 }
 
 /// Some clients always send `Last-Event-ID`, and leave it empty on their first connection.
-pub(super) fn last_event<T>(headers: &HeaderMap, parse: fn(&str) -> Option<T>) -> Result<Option<T>, Problem> {
+pub fn last_event<T>(headers: &HeaderMap, parse: fn(&str) -> Option<T>) -> Result<Option<T>, Problem> {
     let id = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
     let invalid = || Problem::invalid("`Last-Event-ID` is not a valid event id for this stream");
     id.map(|id| id.to_str().ok().and_then(parse).ok_or_else(invalid))

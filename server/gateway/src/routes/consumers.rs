@@ -156,7 +156,9 @@ pub(crate) struct ConsumerDetail {
 ///
 /// The first poll creates the consumer and waits for its assignment. Each poll starts at the group's committed offsets,
 /// so records are returned again until you commit them. Any broker accepts the request.
-#[schema_attributes::operation(
+#[utoipa::path(
+    post,
+    path = "/api/v1/groups/{group}/consumers/{name}/poll",
     tag = "groups",
     operation_id = "poll_consumer",
     params(ConsumerPath),
@@ -221,7 +223,9 @@ pub(crate) async fn poll(
 ///
 /// Send `{}` to commit the last poll, or `offsets` to commit up to a position. A commit never moves the group back, so
 /// it is safe to repeat.
-#[schema_attributes::operation(
+#[utoipa::path(
+    post,
+    path = "/api/v1/groups/{group}/consumers/{name}/commit",
     tag = "groups",
     operation_id = "commit_consumer",
     params(ConsumerPath),
@@ -256,7 +260,9 @@ pub(crate) async fn commit(
 /// Describe a consumer
 ///
 /// This also resets its idle timeout.
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/api/v1/groups/{group}/consumers/{name}",
     tag = "groups",
     operation_id = "describe_consumer",
     params(ConsumerPath),
@@ -285,7 +291,9 @@ pub(crate) async fn describe(State(gateway): State<Gateway>, id: ConsumerId) -> 
 /// Remove a consumer from its group
 ///
 /// The other members take over its partitions. Nothing is committed.
-#[schema_attributes::operation(
+#[utoipa::path(
+    delete,
+    path = "/api/v1/groups/{group}/consumers/{name}",
     tag = "groups",
     operation_id = "delete_consumer",
     params(ConsumerPath),

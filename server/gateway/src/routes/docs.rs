@@ -15,7 +15,9 @@ const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 type Headers<const COUNT: usize> = [(HeaderName, &'static str); COUNT];
 
 /// Get the OpenAPI document
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/openapi.json",
     tag = "operations",
     operation_id = "openapi",
     responses((status = 200, description = "The OpenAPI document", body = serde_json::Value))
@@ -26,7 +28,9 @@ pub(crate) async fn document() -> (Headers<2>, &'static str) {
 }
 
 /// Get the API reference page
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/docs",
     tag = "operations",
     operation_id = "docs",
     responses((status = 200, description = "The page", body = String, content_type = "text/html"))
@@ -41,7 +45,9 @@ pub(crate) async fn page() -> (Headers<3>, &'static str) {
 }
 
 /// Get an asset of the API reference page
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/docs/{file}",
     tag = "operations",
     operation_id = "docs_file",
     params(("file" = String, Path, description = "The file name, such as `page.js`")),

@@ -21,7 +21,7 @@ use crate::guard::{self, RouteTraits};
 use crate::metrics::RouteMetrics;
 use crate::problem::Problem;
 
-pub(super) type Handler = fn(Request, Gateway) -> BoxFuture<'static, Response>;
+pub type Handler = fn(Request, Gateway) -> BoxFuture<'static, Response>;
 
 pub(crate) struct Endpoint {
     pub(crate) gateway: Gateway,

@@ -84,7 +84,9 @@ struct Export {
 /// that no key is missing. An NDJSON file can be written to a topic again. If reading fails partway, the connection is
 /// closed before the end of the body. The header `x-held-back-partitions` lists the partitions whose newest records are
 /// left out, because they are behind an open transaction.
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/export",
     tag = "records",
     operation_id = "export_records",
     params(Selection, FileOptions),

@@ -1,6 +1,9 @@
 //! Takes a request to the node that runs its consumer, so that clients can use a load balancer.
 //!
 //! The entry node has checked `Host` and `Origin`. The receiver checks the caller's rights again, and does not forward the request.
+//!
+//! The address comes from the cluster's metadata and configuration, never from the request. A broker that forwards a request
+//! signs its caller and body. The receiver gives the key only to callers with ClusterAction, and replaces it every minute.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -75,7 +78,7 @@ pub(super) async fn runs_here(gateway: &Shared, id: &ConsumerId, label: Option<H
 }
 
 /// Whether another node asks for this node's part of an answer. Fails if the request is meant for a different node.
-pub(super) async fn is_forwarded(gateway: &Shared, headers: &HeaderMap) -> Result<bool, Problem> {
+pub async fn is_forwarded(gateway: &Shared, headers: &HeaderMap) -> Result<bool, Problem> {
     let Some(label) = headers.get(FORWARDED_TO) else {
         return Ok(false);
     };
@@ -155,7 +158,7 @@ async fn forward(
 }
 
 /// Asks the other nodes whether they run the consumer.
-pub(super) async fn search(gateway: &Shared, caller: &CallContext, id: &ConsumerId) -> Result<Search, Problem> {
+pub async fn search(gateway: &Shared, caller: &CallContext, id: &ConsumerId) -> Result<Search, Problem> {
     let target = match id.api {
         Api::Native => path_of(id),
         Api::RestProxy => path_of(id) + "/subscription",
@@ -166,7 +169,7 @@ pub(super) async fn search(gateway: &Shared, caller: &CallContext, id: &Consumer
     Ok(gateway.consumers.peers.search(caller, id, &probe).await?)
 }
 
-pub(super) fn path_of(id: &ConsumerId) -> String {
+pub fn path_of(id: &ConsumerId) -> String {
     let (group, name) = (percent_encoded(id.group.as_str()), percent_encoded(&id.name));
     match id.api {
         Api::Native => format!("/api/v1/groups/{group}/consumers/{name}"),
@@ -175,7 +178,7 @@ pub(super) fn path_of(id: &ConsumerId) -> String {
 }
 
 /// A unique name that tells other nodes where the consumer runs.
-pub(super) fn generated_name(gateway: &Shared) -> String {
+pub fn generated_name(gateway: &Shared) -> String {
     let node = gateway.node_id.map_or(0, BrokerId::get);
     format!("{GENERATED_PREFIX}{node}-{:016x}", RandomState::new().hash_one(node))
 }

@@ -31,7 +31,9 @@ pub(crate) struct LatestParameters {
 ///
 /// Sees every write that was committed before the request. If several partitions have the key, the timestamp decides between
 /// their last records. The first request reads the whole topic to build an index.
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/latest",
     tag = "records",
     operation_id = "read_latest_record",
     params(LatestParameters),

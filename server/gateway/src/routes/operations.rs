@@ -22,7 +22,9 @@ pub(crate) struct Health {
 }
 
 /// Check liveness
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/health/live",
     tag = "operations",
     operation_id = "health_live",
     responses((status = 200, description = "The process is running", body = Health))
@@ -32,7 +34,9 @@ pub(crate) async fn live() -> Json<Health> {
 }
 
 /// Check readiness
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/health/ready",
     tag = "operations",
     operation_id = "health_ready",
     responses(
@@ -51,7 +55,9 @@ pub(crate) async fn ready(State(gateway): State<Gateway>) -> Result<Json<Health>
 /// Check liveness with OPTIONS
 ///
 /// The same as GET. HAProxy's health checks use OPTIONS by default.
-#[schema_attributes::operation(
+#[utoipa::path(
+    options,
+    path = "/health/live",
     tag = "operations",
     operation_id = "health_live_options",
     responses((status = 200, description = "The process is running", body = Health))
@@ -63,7 +69,9 @@ pub(crate) async fn live_options() -> Json<Health> {
 /// Check readiness with OPTIONS
 ///
 /// The same as GET. HAProxy's health checks use OPTIONS by default.
-#[schema_attributes::operation(
+#[utoipa::path(
+    options,
+    path = "/health/ready",
     tag = "operations",
     operation_id = "health_ready_options",
     responses(
@@ -76,7 +84,9 @@ pub(crate) async fn ready_options(gateway: State<Gateway>) -> Result<Json<Health
 }
 
 /// Get metrics in the Prometheus text format
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/metrics",
     tag = "operations",
     operation_id = "metrics",
     responses((status = 200, description = "Metrics", body = String, content_type = "text/plain"))

@@ -17,12 +17,12 @@ use crate::streaming_produce::Drafted;
 
 /// The formats that a request names for its keys and values.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct WriteFormats {
-    pub(crate) key_format: Option<Format>,
-    pub(crate) value_format: Option<Format>,
+pub struct WriteFormats {
+    pub key_format: Option<Format>,
+    pub value_format: Option<Format>,
 }
 
-pub(super) struct Outgoing<'a> {
+pub struct Outgoing<'a> {
     gateway: &'a Gateway,
     context: &'a CallContext,
     topic: &'a TopicName,
@@ -34,12 +34,7 @@ pub(super) struct Outgoing<'a> {
 }
 
 impl<'a> Outgoing<'a> {
-    pub(super) fn new(
-        gateway: &'a Gateway,
-        context: &'a CallContext,
-        topic: &'a TopicName,
-        formats: &WriteFormats,
-    ) -> Self {
+    pub fn new(gateway: &'a Gateway, context: &'a CallContext, topic: &'a TopicName, formats: &WriteFormats) -> Self {
         let mut serdes = Vec::new();
         let mut format = |part, wanted: Option<Format>, without| {
             if matches!(wanted, None | Some(Format::Json))
@@ -64,7 +59,7 @@ impl<'a> Outgoing<'a> {
     }
 
     /// Encodes the records and assigns their partitions.
-    pub(super) async fn finish(&self, records: &mut [Drafted]) -> Result<(), Problem> {
+    pub async fn finish(&self, records: &mut [Drafted]) -> Result<(), Problem> {
         // Most topics have no plugins. Boxing keeps these large futures out of every request.
         for (part, bound) in &self.serdes {
             Box::pin(self.encode(*part, bound, records)).await?;

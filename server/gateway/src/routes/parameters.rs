@@ -5,19 +5,20 @@ use axum::http::request::Parts;
 use client::CallContext;
 use deployment::ProcessorName;
 use deployment::pipeline::REPARTITION_SUFFIX;
-use deployment::records::CHANGELOG_SUFFIX;
+use deployment::records::{CHANGELOG_SUFFIX, DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
+use deployment::report::TASKS_TOPIC;
+use deployment::write_rules::VALIDATORS_TOPIC;
 use model::{BrokerId, GroupId, TopicName};
 use plugin::Digest;
 use serde::de::DeserializeOwned;
 
-use super::topics::is_own_topic;
 use crate::gateway::Gateway;
 use crate::guard::ConnectionEnds;
 use crate::openapi::query_parameters;
 use crate::problem::Problem;
 
 /// Query parameters. Unknown parameters are rejected.
-pub(crate) struct Parameters<T>(pub(crate) T);
+pub struct Parameters<T>(pub T);
 
 impl<T: DeserializeOwned> FromRequestParts<Gateway> for Parameters<T> {
     type Rejection = Problem;
@@ -52,7 +53,7 @@ impl<A: DeserializeOwned, B: DeserializeOwned> FromRequestParts<Gateway> for Par
 }
 
 /// The single path parameter.
-pub(crate) struct Named(pub(crate) String);
+pub struct Named(pub String);
 
 impl FromRequestParts<Gateway> for Named {
     type Rejection = Problem;
@@ -64,7 +65,7 @@ impl FromRequestParts<Gateway> for Named {
 }
 
 /// The topic that the path names.
-pub(crate) struct NamedTopic(pub(crate) TopicName);
+pub struct NamedTopic(pub TopicName);
 
 impl FromRequestParts<Gateway> for NamedTopic {
     type Rejection = Problem;
@@ -77,7 +78,7 @@ impl FromRequestParts<Gateway> for NamedTopic {
 
 /// Like [`NamedTopic`], for a route that changes the records or partitions. Refuses the node's own topics, changelogs and
 /// repartition topics.
-pub(crate) struct WritableTopic(pub(crate) TopicName);
+pub struct WritableTopic(pub TopicName);
 
 impl FromRequestParts<Gateway> for WritableTopic {
     type Rejection = Problem;
@@ -88,7 +89,7 @@ impl FromRequestParts<Gateway> for WritableTopic {
     }
 }
 
-pub(super) fn check_writable(gateway: &Gateway, topic: &TopicName) -> Result<(), Problem> {
+pub fn check_writable(gateway: &Gateway, topic: &TopicName) -> Result<(), Problem> {
     let processor = topic.as_str().strip_suffix(CHANGELOG_SUFFIX);
     let processor = processor.and_then(|name| ProcessorName::new(name.to_owned()).ok());
     let detail = match processor.filter(|name| gateway.plugins.processor(name).is_some()) {
@@ -105,7 +106,7 @@ pub(super) fn check_writable(gateway: &Gateway, topic: &TopicName) -> Result<(),
 }
 
 /// The processor that the path names.
-pub(crate) struct NamedProcessor(pub(crate) ProcessorName);
+pub struct NamedProcessor(pub ProcessorName);
 
 impl FromRequestParts<Gateway> for NamedProcessor {
     type Rejection = Problem;
@@ -119,7 +120,7 @@ impl FromRequestParts<Gateway> for NamedProcessor {
 }
 
 /// The module that the path names by its digest.
-pub(crate) struct NamedModule(pub(crate) Digest);
+pub struct NamedModule(pub Digest);
 
 impl FromRequestParts<Gateway> for NamedModule {
     type Rejection = Problem;
@@ -134,7 +135,7 @@ impl FromRequestParts<Gateway> for NamedModule {
 }
 
 /// The group that the path names.
-pub(crate) struct NamedGroup(pub(crate) GroupId);
+pub struct NamedGroup(pub GroupId);
 
 impl FromRequestParts<Gateway> for NamedGroup {
     type Rejection = Problem;
@@ -148,7 +149,7 @@ impl FromRequestParts<Gateway> for NamedGroup {
 }
 
 /// The node that the path names.
-pub(crate) struct NamedNode(pub(crate) BrokerId);
+pub struct NamedNode(pub BrokerId);
 
 impl FromRequestParts<Gateway> for NamedNode {
     type Rejection = Problem;
@@ -162,7 +163,7 @@ impl FromRequestParts<Gateway> for NamedNode {
 }
 
 /// The client on whose behalf the handler calls the cluster.
-pub(crate) struct Caller(pub(crate) CallContext);
+pub struct Caller(pub CallContext);
 
 impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = std::convert::Infallible;
@@ -172,12 +173,12 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     }
 }
 
-pub(super) fn caller_of(head: &Parts) -> &CallContext {
+pub fn caller_of(head: &Parts) -> &CallContext {
     &ConnectionEnds::of(&head.extensions).caller
 }
 
 /// The value of the parameter `limit`.
-pub(super) fn checked_limit(wanted: Option<usize>, default: usize, max: usize) -> Result<usize, Problem> {
+pub fn checked_limit(wanted: Option<usize>, default: usize, max: usize) -> Result<usize, Problem> {
     let limit = wanted.unwrap_or(default);
     if !(1..=max).contains(&limit) {
         return Err(Problem::invalid(format!("`limit` must be between 1 and {max}")));
@@ -185,6 +186,20 @@ pub(super) fn checked_limit(wanted: Option<usize>, default: usize, max: usize) -
     Ok(limit)
 }
 
-pub(crate) fn topic_name(name: &str) -> Result<TopicName, Problem> {
+pub fn topic_name(name: &str) -> Result<TopicName, Problem> {
     TopicName::new(name).map_err(|error| Problem::unprocessable("invalid_topic_exception", error.to_string()))
+}
+
+/// Whether the topic stores the node's own state. Kafka brokers and release 0.2.0 do not mark it as internal.
+pub fn is_own_topic(name: &TopicName) -> bool {
+    [
+        PLUGINS_TOPIC,
+        DEPLOYMENTS_TOPIC,
+        TASKS_TOPIC,
+        VALIDATORS_TOPIC,
+        crate::idempotency::TOPIC,
+        security::tokens::TOKENS_TOPIC,
+        schemas::store::TOPIC,
+    ]
+    .contains(&name.as_str())
 }

@@ -25,7 +25,7 @@ pub(super) fn start(from: Option<&str>, cursor: Option<&str>) -> Result<Option<F
     start.map(Some)
 }
 
-pub(super) fn time(name: &str, text: Option<&str>) -> Result<Option<Timestamp>, Problem> {
+pub fn time(name: &str, text: Option<&str>) -> Result<Option<Timestamp>, Problem> {
     let invalid = || {
         Problem::invalid(format!(
             "`{name}` must be milliseconds since 1970 or an RFC 3339 time, such as 2026-01-31T10:00:00Z"

@@ -90,7 +90,9 @@ pub(crate) struct Produced {
 ///   record, in order, and ends with a line that has `done`. If no record is written, the same lines have an error status.
 /// - `application/octet-stream`: the body is the value of one record. `x-header-NAME` headers become its headers, and so do the
 ///   attributes of a CloudEvent.
-#[schema_attributes::operation(
+#[utoipa::path(
+    post,
+    path = "/api/v1/topics/{topic}/records",
     tag = "records",
     operation_id = "produce",
     params(

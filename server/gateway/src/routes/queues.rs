@@ -2,8 +2,6 @@
 //!
 //! The gateway keeps nothing between requests. The locks are at the partitions' leaders.
 
-pub(super) mod management;
-
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
@@ -122,7 +120,9 @@ pub(crate) struct FailedReceipt {
 /// Receive records with a lock
 ///
 /// No other worker gets these records until you release them or their locks expire. The first request creates the queue.
-#[schema_attributes::operation(
+#[utoipa::path(
+    post,
+    path = "/api/v1/queues/{group}/receive",
     tag = "queues",
     operation_id = "receive_records",
     request_body = QueueReceive,
@@ -250,7 +250,9 @@ async fn lock_records(
 /// Accept, release, reject or renew received records
 ///
 /// Each receipt succeeds or fails by itself. The response comes when the outcomes are durable.
-#[schema_attributes::operation(
+#[utoipa::path(
+    post,
+    path = "/api/v1/queues/{group}/acknowledge",
     tag = "queues",
     operation_id = "acknowledge_records",
     request_body = QueueAcknowledge,

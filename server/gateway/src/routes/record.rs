@@ -45,7 +45,9 @@ pub(crate) enum RecordPart {
 }
 
 /// Read one record
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/partitions/{partition}/records/{offset}",
     tag = "records",
     operation_id = "read_record",
     params(

@@ -147,7 +147,9 @@ impl Selection {
 ///
 /// Returns the matches that it finds within `wait`. To continue, repeat the request with `cursor` in place of `from`.
 /// Without `text` and `filter`, this pages through all records.
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/search",
     tag = "records",
     operation_id = "search_records",
     params(Selection, PageSize),

@@ -88,7 +88,7 @@ pub(super) async fn open(
 }
 
 /// Sends the pieces as an event stream, without proxy buffering. A problem becomes an `error` event.
-pub(super) fn respond(pieces: impl futures_util::Stream<Item = Result<String, Problem>> + Send + 'static) -> Response {
+pub fn respond(pieces: impl futures_util::Stream<Item = Result<String, Problem>> + Send + 'static) -> Response {
     let headers = [
         (CONTENT_TYPE, "text/event-stream"),
         (CACHE_CONTROL, "no-cache, no-transform"),
@@ -295,7 +295,7 @@ impl Stream {
 }
 
 /// Stored JSON may contain line breaks. Each line becomes one `data` line.
-pub(super) fn write_event(text: &mut String, id: Option<&str>, event: &str, data: &str) {
+pub fn write_event(text: &mut String, id: Option<&str>, event: &str, data: &str) {
     if let Some(id) = id {
         let _ = writeln!(text, "id: {id}");
     }

@@ -54,7 +54,9 @@ pub(crate) struct TimelineBucket {
 }
 
 /// Count records over time
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/api/v1/topics/{topic}/timeline",
     tag = "records",
     operation_id = "topic_timeline",
     params(TimelineParameters),

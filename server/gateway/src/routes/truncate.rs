@@ -52,7 +52,9 @@ pub(crate) struct TruncatedPartition {
 }
 
 /// Delete records from the start of partitions
-#[schema_attributes::operation(
+#[utoipa::path(
+    delete,
+    path = "/api/v1/topics/{topic}/records",
     tag = "records",
     operation_id = "delete_records",
     request_body = Truncate,

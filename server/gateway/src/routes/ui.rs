@@ -1,30 +1,18 @@
 //! Routes that serve the web UI and redirect to it.
 
 use axum::http::{HeaderMap, Uri};
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::{Redirect, Response};
 
-use super::rest_proxy;
 use crate::problem::{Document, Problem};
 use crate::web_ui::{FILES, answer};
 
 /// Relative, so that the redirect keeps the path prefix of a reverse proxy.
-const UI_LOCATION: &str = "ui/";
+pub const UI_LOCATION: &str = "ui/";
 
 /// Redirect to the web UI
-///
-/// A request that accepts a type of the REST Proxy or the schema registry, such as `application/vnd.kafka.v2+json`, gets 200 with `{}` instead.
-#[schema_attributes::operation(
-    tag = "operations",
-    operation_id = "root",
-    responses((status = 307, description = "The UI is at `/ui/`"))
-)]
-pub(crate) async fn root(headers: HeaderMap) -> Response {
-    let of_api = rest_proxy::root_for(&headers).or_else(|| super::registry::root_for(&headers));
-    of_api.unwrap_or_else(|| Redirect::temporary(UI_LOCATION).into_response())
-}
-
-/// Redirect to the web UI
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/ui",
     tag = "operations",
     operation_id = "ui_without_slash",
     responses((status = 307, description = "The UI is at `/ui/`"))
@@ -34,7 +22,9 @@ pub(crate) async fn without_slash() -> Redirect {
 }
 
 /// Get the web UI
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/ui/",
     tag = "operations",
     operation_id = "ui",
     responses(
@@ -47,7 +37,9 @@ pub(crate) async fn page(headers: HeaderMap) -> Result<Response, Problem> {
 }
 
 /// Get a file or page of the web UI
-#[schema_attributes::operation(
+#[utoipa::path(
+    get,
+    path = "/ui/{path}",
     tag = "operations",
     operation_id = "ui_path",
     params(("path" = String, Path, description = "The path of a file or page")),

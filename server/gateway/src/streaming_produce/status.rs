@@ -17,7 +17,7 @@ pub(super) const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// When a response begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Begin {
+pub enum Begin {
     /// With the first report, and always with 200, as Confluent's REST Proxy does.
     WithFirstReport,
     /// Once there is a report and a stored record.

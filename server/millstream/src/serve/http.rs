@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use config::BrokerSettings;
+use gateway::routes::Route;
 use gateway::{AllowedHosts, Build, GatewayParts, Limits, Listener, ProbeParts, Readiness, Server};
 use memory::Budget;
 use network::ListenerMetrics;
@@ -79,7 +80,7 @@ impl Http {
 
     /// Serves the whole API.
     pub(super) fn open(&mut self, parts: GatewayParts) {
-        self.server.open(parts, management_routes::compiled());
+        self.server.open(parts, &routes());
     }
 
     /// Reports what a starting node waits for, or with `None` that it is ready.
@@ -132,4 +133,14 @@ fn default_connections_max() -> usize {
         .and_then(|files| usize::try_from(files).ok());
     let by_memory = Budget::of_process().limit_bytes() / BUDGET_BYTES_PER_CONNECTION;
     by_memory.min(files.unwrap_or(usize::MAX) / 2)
+}
+
+/// All routes of the HTTP API.
+pub(super) fn routes() -> Vec<Route> {
+    [
+        gateway::routes::routes(),
+        management_api::routes(),
+        confluent_api::routes(),
+    ]
+    .concat()
 }

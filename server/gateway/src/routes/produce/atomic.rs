@@ -112,7 +112,9 @@ pub(crate) struct TopicWritten {
 ///
 /// With an `Idempotency-Key`, repeat the request on any node while it gets no response or a `retryable` error. It takes effect
 /// exactly once. Without a key, every error except `outcome_unknown` means that nothing was written.
-#[schema_attributes::operation(
+#[utoipa::path(
+    post,
+    path = "/api/v1/transactions",
     tag = "transactions",
     operation_id = "write_atomically",
     params(

@@ -89,7 +89,9 @@ pub(crate) enum OnError {
 ///
 /// The body is the data: JSON, JSON Lines, CSV, lines of text, a form or CloudEvents. It can be compressed with gzip or zstd, and
 /// have 64 MiB after decompression. A multipart form can carry one such file. All of it is checked before any record is written.
-#[schema_attributes::operation(
+#[utoipa::path(
+    post,
+    path = "/api/v1/topics/{topic}/ingest",
     tag = "records",
     operation_id = "ingest",
     params(

@@ -1,6 +1,6 @@
 //! The rules of the HTTP routes, and what a node does on behalf of their callers.
 
-use gateway::Rule;
+use gateway::routes::Rule;
 
 use super::*;
 
@@ -37,7 +37,7 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
     User::Anonymous
         .until(&cluster.http[1], receive, json!({"topic": SECRET}), "receipt")
         .await;
-    let routes = management_routes::compiled().with_all_others();
+    let routes = crate::serve::http::routes();
     assert!(routes.len() > 150);
     for (node, route) in cluster
         .http

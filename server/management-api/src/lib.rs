@@ -1,0 +1,32 @@
+//! The HTTP routes that manage and monitor the cluster, its topics, groups, accounts, processors and pipelines.
+//!
+//! They run on [`gateway`]'s server. They mostly wait for other nodes, so a release build optimises them for size.
+
+mod accounts;
+mod cluster;
+mod configs;
+mod group_reset;
+mod groups;
+mod memory_use;
+mod modules;
+mod pipelines;
+mod processor_logs;
+mod processor_operation;
+mod processor_spec;
+mod processor_state;
+mod processor_status;
+mod processor_trial;
+mod processors;
+mod queues;
+mod rejections;
+mod replicas;
+mod reprocessing;
+mod routes;
+mod stats;
+mod topic_plugin_trial;
+mod topic_plugins;
+mod topic_usage;
+mod topics;
+mod transactions;
+
+pub use routes::{openapi, routes};
