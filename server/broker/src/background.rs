@@ -1,6 +1,6 @@
 //! A background thread that can be woken and stopped. Corruption scans, repairs and log moves each use one.
 //!
-//! The worker calls [`Background::pause`] between units of work. The node joins the thread before it closes the logs.
+//! The thread calls [`Background::pause`] between units of work. The node joins the thread before it closes the logs.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;

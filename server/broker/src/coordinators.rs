@@ -1,4 +1,14 @@
 //! The coordinators on this node: I/O wrappers around the shards of the `coordinator` crate.
+//!
+//! A transaction takes these steps:
+//!
+//! 1. The leader verifies a transaction's first batch with its coordinator (`verification`), and appends it unless a marker came
+//!    meanwhile.
+//! 2. On EndTxn or a timeout, `coordinator::transaction` writes its decision to `__transaction_state`. It responds once that is
+//!    committed.
+//! 3. `markers` sends conditional markers (docs/decisions/0032) until every partition has committed one. A new coordinator sends
+//!    them again.
+//! 4. The last stable offset advances, `storage::transactions` indexes an abort, and group shards apply or drop pending offsets.
 
 mod coordinator;
 mod forgotten;

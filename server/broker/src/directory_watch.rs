@@ -3,6 +3,8 @@
 //!
 //! A directory that becomes read-only is not reported to the controller. The broker keeps leading its partitions to
 //! serve reads.
+//!
+//! `storage`'s `disk/guarded` detects the failure and blocks writes. The controller then elects other replicas.
 
 use std::sync::Arc;
 

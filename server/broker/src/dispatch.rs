@@ -3,34 +3,37 @@
 //! A handler gets only requests that their callers may make.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use ::metadata::security_description;
 use client::admin::NodeReport;
 use coordinator::TopicLookup;
-use model::Uuid;
+use futures_util::future::BoxFuture;
+use model::{BrokerId, Uuid};
 use network::dispatch::{LOGIN_APIS, authorized, produce_each};
 use network::quotas::Quotas;
 use network::security_configs::{SecuredListeners, SecuredNode, wrong_node};
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::messages::produce_request::ProduceRequest;
-use protocol::{ApiKey, Request};
+use protocol::{ApiKey, Request, Response};
 use security::{Authorizer, Operation, Resource, Verdict};
 
+use crate::components::Components;
 use crate::consumer_sessions::SESSIONLESS_EPOCH;
 use crate::coordinators::{Extras, SHARE_STATE_VERSIONS};
-use crate::handlers::loggers::Loggers;
+use crate::handlers::loggers::{self, Loggers};
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
-    list_config_resources, list_offsets, loggers, metadata, offset_for_leader_epoch, produce, share_fetch,
-    share_offsets, transactions, txn_offset_commit, write_txn_markers,
+    list_config_resources, list_offsets, metadata, offset_for_leader_epoch, produce, share_fetch, share_offsets,
+    transactions, txn_offset_commit, write_txn_markers,
 };
+use crate::peers::{AskBroker, own_context};
 use crate::refusals;
-use crate::workers::Workers;
 
 /// Dispatches client requests to the broker's handlers.
 pub struct BrokerDispatch {
-    workers: Arc<Workers>,
+    components: Arc<Components>,
     report: Arc<Mutex<NodeReport>>,
     loggers: Option<&'static dyn Loggers>,
     listeners: Option<Arc<dyn SecuredListeners>>,
@@ -39,7 +42,7 @@ pub struct BrokerDispatch {
 
 impl BrokerDispatch {
     #[must_use]
-    pub fn new(workers: Arc<Workers>, report: Arc<Mutex<NodeReport>>) -> Self {
+    pub fn new(components: Arc<Components>, report: Arc<Mutex<NodeReport>>) -> Self {
         let plain = ApiVersionRange::plain;
         let mut versions = vec![
             ApiVersionRange {
@@ -80,7 +83,7 @@ impl BrokerDispatch {
         );
         versions.sort_by_key(|range| range.api_key.code());
         BrokerDispatch {
-            workers,
+            components,
             report,
             loggers: None,
             listeners: None,
@@ -109,17 +112,17 @@ impl Dispatch for BrokerDispatch {
     }
 
     fn authorizer(&self) -> &Authorizer {
-        self.workers.broker.authorizer()
+        self.components.broker.authorizer()
     }
 
     fn judge(&self, context: &RequestContext, request: &mut Request) -> Verdict {
         let (authorizer, names) = (self.authorizer(), |id| self.topic_name(id));
         let mut verdict = authorizer.judge(&context.caller, request, context.api_version, &names);
         if let Verdict::Partly(refusal) | Verdict::Refused(Some(refusal)) = &mut verdict {
-            refusals::complete(&self.workers.broker, &context.caller, refusal);
+            refusals::complete(&self.components.broker, &context.caller, refusal);
             // A session would lack the denied topics, and its client would never hear of them again.
             if let Request::Fetch(fetch) = request {
-                self.workers.consumer_sessions.close(context.connection);
+                self.components.consumer_sessions.close(context.connection);
                 if fetch.session_epoch == 0 {
                     fetch.session_epoch = SESSIONLESS_EPOCH;
                 }
@@ -129,37 +132,39 @@ impl Dispatch for BrokerDispatch {
     }
 
     fn closed(&self, connection: u64) {
-        self.workers.consumer_sessions.close(connection);
-        self.workers.queues.close_connection(&self.workers.broker, connection);
+        self.components.consumer_sessions.close(connection);
+        self.components
+            .queues
+            .close_connection(&self.components.broker, connection);
     }
 
     fn quotas(&self) -> Option<&Quotas> {
-        Some(&self.workers.broker.quotas).filter(|it| !it.is_empty())
+        Some(&self.components.broker.quotas).filter(|it| !it.is_empty())
     }
 
     fn is_from_node(&self, context: &RequestContext) -> bool {
         let client_id = context.client_id.as_deref().unwrap_or_default();
         let broker_id = client_id.strip_prefix("broker-").and_then(|it| it.split_once('-'));
         (client_id == client::NODE_CLIENT_ID || broker_id.is_some_and(|(id, _)| id.parse::<u32>().is_ok()))
-            && *context.listener == self.workers.broker.settings().listeners.inter_broker_name
+            && *context.listener == self.components.broker.settings().listeners.inter_broker_name
             && self
                 .authorizer()
                 .grants(&context.caller, Operation::ClusterAction, Resource::Cluster)
     }
 
     fn topic_name(&self, id: Uuid) -> Option<String> {
-        self.workers.broker.view().name(id)
+        self.components.broker.view().name(id)
     }
 
     fn has_kafka_brokers(&self) -> bool {
-        let view = self.workers.broker.view();
+        let view = self.components.broker.view();
         view.image.cluster.brokers.values().any(|it| it.is_kafka())
     }
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
         authorized(self, context, request, |node, context, request| match request {
             Request::Produce(request) => Box::pin(async move {
-                let answer = produce::handle(&node.workers, vec![(context, request)]).await.pop();
+                let answer = produce::handle(&node.components, vec![(context, request)]).await.pop();
                 answer.expect("each request has a response")
             }),
             request => Box::pin(async move { node.answer(&context, request).await }),
@@ -175,41 +180,51 @@ impl Dispatch for BrokerDispatch {
             return produce_each(self, requests);
         }
         // Produce has its own future because it is frequent and the future of `answer` is large.
-        Box::pin(async move { produce::handle(&self.workers, requests).await })
+        Box::pin(async move { produce::handle(&self.components, requests).await })
     }
 }
 
 impl BrokerDispatch {
     /// Each request copies this future, so only the handlers that readers call all the time are part of it.
     async fn answer(&self, context: &RequestContext, request: Request) -> Answer {
-        let (workers, broker) = (&self.workers, &self.workers.broker);
+        let (components, broker) = (&self.components, &self.components.broker);
         match request {
-            Request::Fetch(request) => fetch::handle(workers, context, request).await,
+            Request::Fetch(request) => fetch::handle(components, context, request).await,
             Request::ListOffsets(request) => list_offsets::handle(broker, context, request).await,
             Request::Metadata(request) => metadata::handle(broker, context, request).await,
             Request::ApiVersions(request) => api_versions::handle(broker, context, &request, &self.versions),
             Request::FindCoordinator(request) => Box::pin(find_coordinator::handle(broker, context, request)).await,
             Request::DeleteRecords(request) => Box::pin(delete_records::handle(broker, request)).await,
             Request::InitProducerId(it) if it.transactional_id.is_none() => {
-                Box::pin(init_producer_id::handle(workers, &it)).await
+                Box::pin(init_producer_id::handle(components, &it)).await
             }
             Request::InitProducerId(_)
             | Request::AddPartitionsToTxn(_)
             | Request::AddOffsetsToTxn(_)
             | Request::EndTxn(_)
             | Request::DescribeTransactions(_)
-            | Request::ListTransactions(_) => Box::pin(transactions::handle(workers, context, request)).await,
-            Request::TxnOffsetCommit(request) => Box::pin(txn_offset_commit::handle(workers, context, request)).await,
+            | Request::ListTransactions(_) => Box::pin(transactions::handle(components, context, request)).await,
+            Request::TxnOffsetCommit(request) => {
+                Box::pin(txn_offset_commit::handle(components, context, request)).await
+            }
             Request::ShareFetch(_) | Request::ShareAcknowledge(_) => {
-                Box::pin(share_fetch::handle(workers, context, request)).await
+                Box::pin(share_fetch::handle(components, context, request)).await
             }
             Request::DescribeShareGroupOffsets(_)
             | Request::AlterShareGroupOffsets(_)
-            | Request::DeleteShareGroupOffsets(_) => Box::pin(share_offsets::handle(workers, context, request)).await,
-            request if SHARE_STATE_VERSIONS.iter().any(|it| it.0 == request.api_key()) => {
-                Answer::now(Box::pin(workers.coordinators.shares.call(context, &request, Extras::default())).await)
+            | Request::DeleteShareGroupOffsets(_) => {
+                Box::pin(share_offsets::handle(components, context, request)).await
             }
-            Request::WriteTxnMarkers(request) => write_txn_markers::handle(workers, request),
+            request if SHARE_STATE_VERSIONS.iter().any(|it| it.0 == request.api_key()) => Answer::now(
+                Box::pin(
+                    components
+                        .coordinators
+                        .shares
+                        .call(context, &request, Extras::default()),
+                )
+                .await,
+            ),
+            Request::WriteTxnMarkers(request) => write_txn_markers::handle(components, request),
             Request::DescribeProducers(request) => describe_producers::handle(broker, &request),
             Request::OffsetForLeaderEpoch(request) => offset_for_leader_epoch::handle(broker, &request),
             Request::DescribeConfigs(request) => describe_configs::handle(broker, self.loggers, &request),
@@ -225,7 +240,9 @@ impl BrokerDispatch {
             Request::AlterConfigs(_) => Box::pin(self.alter_configs(context, request)).await,
             Request::ListConfigResources(request) => list_config_resources::handle(broker, context, &request),
             Request::DescribeCluster(request) => describe_cluster::handle(broker, context, &request),
-            Request::AlterReplicaLogDirs(request) => Box::pin(alter_replica_log_dirs::handle(workers, request)).await,
+            Request::AlterReplicaLogDirs(request) => {
+                Box::pin(alter_replica_log_dirs::handle(components, request)).await
+            }
             Request::DescribeLogDirs(request) => {
                 Box::pin(describe_log_dirs::handle(broker, &self.report, request)).await
             }
@@ -240,12 +257,12 @@ impl BrokerDispatch {
             Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => Answer::Close,
             request if forwarded::is_forwarded(&request) => Box::pin(forwarded::handle(broker, context, request)).await,
             // The connection admits only APIs from the table, and the remaining ones are group APIs.
-            request => Box::pin(groups::handle(workers, context, request)).await,
+            request => Box::pin(groups::handle(components, context, request)).await,
         }
     }
 
     async fn alter_configs(&self, context: &RequestContext, mut request: Request) -> Answer {
-        let broker = &self.workers.broker;
+        let broker = &self.components.broker;
         let refusals = match &self.listeners {
             Some(listeners) => {
                 let node = SecuredNode {
@@ -264,5 +281,30 @@ impl BrokerDispatch {
             Some(refusals) => answer.with_refusals(Box::new(refusals)),
             None => answer,
         }
+    }
+}
+
+impl AskBroker for Components {
+    fn ask(
+        self: Arc<Self>,
+        broker: BrokerId,
+        request: Request,
+        wait: Duration,
+    ) -> BoxFuture<'static, Option<Response>> {
+        Box::pin(async move {
+            if broker != self.broker.id() {
+                return self.coordinators.share_peers.call(broker, request, wait).await.ok();
+            }
+
+            let node = Arc::new(BrokerDispatch::new(self, Arc::default()));
+            let mut answer = node.dispatch(own_context(&request), request).await;
+            while let Answer::Later(later) = answer {
+                answer = later.await;
+            }
+            match answer {
+                Answer::Response(response, _) => Some(*response),
+                _ => None,
+            }
+        })
     }
 }

@@ -13,9 +13,9 @@ use replication::{FollowerSilence, PartitionKey, Reachability};
 use tokio::time::sleep;
 use tracing::warn;
 
+use crate::components::Components;
 use crate::node::Broker;
 use crate::partitions::Partition;
-use crate::workers::Workers;
 
 /// The interval for lag checks and for repeating failed proposals.
 const TICK_INTERVAL: Duration = Duration::from_millis(250);
@@ -23,8 +23,8 @@ const TICK_INTERVAL: Duration = Duration::from_millis(250);
 const PARTITIONS_MAX: usize = 2000;
 
 /// Runs until the task is aborted.
-pub(crate) async fn watch_followers(workers: Arc<Workers>) {
-    let broker = &workers.broker;
+pub(crate) async fn watch_followers(components: Arc<Components>) {
+    let broker = &components.broker;
     let (mut silence, mut reachability) = (FollowerSilence::default(), Reachability::Reachable);
     loop {
         sleep(TICK_INTERVAL).await;
@@ -34,7 +34,7 @@ pub(crate) async fn watch_followers(workers: Arc<Workers>) {
             .shared_reads()
             .expire(broker.clock().monotonic());
         let leaders = broker.partitions().matching(Partition::watches_followers);
-        let before = std::mem::replace(&mut reachability, judge(&workers, &leaders, &mut silence));
+        let before = std::mem::replace(&mut reachability, judge(&components, &leaders, &mut silence));
         if reachability == Reachability::Unreachable {
             if before != reachability {
                 warn!(
@@ -43,7 +43,7 @@ pub(crate) async fn watch_followers(workers: Arc<Workers>) {
             }
             for partition in leaders.iter().filter(|it| it.assignment().in_sync.len() > 1) {
                 let (topic, index) = partition.key();
-                workers.assignments.tell(topic, index, LOST_DIRECTORY);
+                components.assignments.tell(topic, index, LOST_DIRECTORY);
             }
         }
         if leaders.is_empty() {
@@ -59,9 +59,9 @@ pub(crate) async fn watch_followers(workers: Arc<Workers>) {
     }
 }
 
-fn judge(workers: &Workers, leaders: &[Arc<Partition>], silence: &mut FollowerSilence) -> Reachability {
-    let (broker, settings) = (&workers.broker, workers.broker.settings());
-    if workers.sessions.take_has_request() || !broker.has_lease() {
+fn judge(components: &Components, leaders: &[Arc<Partition>], silence: &mut FollowerSilence) -> Reachability {
+    let (broker, settings) = (&components.broker, components.broker.settings());
+    if components.sessions.take_has_request() || !broker.has_lease() {
         silence.reset();
     }
     let in_sync = leaders.iter().flat_map(|it| it.assignment().in_sync.clone());

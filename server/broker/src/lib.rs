@@ -3,6 +3,9 @@
 //! The lower-level crates make the decisions. This crate unpacks requests, executes effects and waits for their
 //! results. It reaches the controller only through [`ControllerChannel`] and learns about the cluster only from
 //! metadata images.
+//!
+//! `Broker` holds the identity, the settings, the view of the metadata and the partitions. `Components` holds what works on them,
+//! such as the coordinators and the log cleaner. They know the `Broker`, and it does not know them.
 
 mod acl_lease;
 mod assignments;
@@ -11,6 +14,7 @@ mod budget;
 mod cleaner;
 mod cleaning_state;
 mod clock;
+mod components;
 mod consumer_sessions;
 mod controller_client;
 mod coordinators;
@@ -37,6 +41,7 @@ mod partitions;
 mod peers;
 mod placement;
 mod producer_ids;
+mod producer_order;
 mod queues;
 mod refusals;
 mod repairer;
@@ -53,11 +58,11 @@ mod validation;
 mod validators;
 mod view;
 mod withdrawal;
-mod workers;
 
 pub use cleaner::CleanerFigures;
 pub use cleaning_state::{CompactionProgress, CompactionRound, CompactionState};
 pub use clock::Clock;
+pub use components::{Components, ReplicationFigures};
 pub use controller_client::{ControllerChannel, ControllerClient, ControllerError, ControllerFuture};
 pub use dispatch::BrokerDispatch;
 pub use handlers::loggers::{Loggers, ROOT_LOGGER};
@@ -69,4 +74,3 @@ pub use placement::LeaderPlacement;
 pub use running::{MetadataUpdate, RunningBroker, StartError, start};
 pub use scrubber::DamageFigures;
 pub use view::View;
-pub use workers::{ReplicationFigures, Workers};

@@ -19,17 +19,17 @@ use model::{BrokerId, PartitionIndex, TopicPartition, Uuid};
 use replication::{PartitionKey, PartitionState};
 use tracing::{error, info, warn};
 
+use crate::components::Components;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, Partition, Throttles};
 use crate::view::View;
-use crate::workers::Workers;
 use opening::Assigned;
 use removal::remove_replicas;
 
 /// Applies one metadata update. May block on the disk, because it opens logs. Returns true for the first image that has
 /// the registration.
-pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: Arc<Image>) -> bool {
-    let broker = &workers.broker;
+pub(crate) fn apply(components: &Components, incarnation: Uuid, delta: &Delta, image: Arc<Image>) -> bool {
+    let broker = &components.broker;
     let (before, view) = (broker.view().image, View { image: image.clone() });
     let epoch_in = |image: &Image| {
         let registration = image.cluster.broker(broker.id());
@@ -50,10 +50,10 @@ pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: 
     for old in delta.topics.keys().filter_map(|id| before.topics.by_id(*id)) {
         match image.topics.by_id(old.id) {
             None => {
-                remove_replicas(workers, old, |_| true);
+                remove_replicas(components, old, |_| true);
                 broker.partitions().remove_topic(old.id);
             }
-            Some(new) if was_registered => remove_replicas(workers, old, |index| {
+            Some(new) if was_registered => remove_replicas(components, old, |index| {
                 new.partitions
                     .get(&index)
                     .is_some_and(|it| !it.replicas.contains(&broker.id()))
@@ -61,7 +61,7 @@ pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: 
             Some(_) => {}
         }
     }
-    let mut update = Update::new(workers, &image);
+    let mut update = Update::new(components, &image);
     if let Some(epoch) = epoch {
         broker.set_epoch(epoch);
         update.restarts_fetchers = fetchers != broker.settings().replication.fetchers;
@@ -86,7 +86,7 @@ pub(crate) fn apply(workers: &Workers, incarnation: Uuid, delta: &Delta, image: 
     let removed = delta.topics.values().filter(|topic| topic.removed);
     let gone: Vec<String> = removed.map(|topic| topic.name.as_str().to_owned()).collect();
     if !gone.is_empty() {
-        workers.coordinators.topics_deleted(&gone);
+        components.coordinators.topics_deleted(&gone);
     }
     epoch.is_some() && !was_registered
 }
@@ -108,13 +108,13 @@ fn checkpoint_in_sync_epochs<'a>(broker: &Broker, changed: impl Iterator<Item = 
 
 /// Retries the logs that failed to open, because the disk may have free space now. `attempt` counts from 1. Failures
 /// are logged at growing intervals, so that a persistent failure does not flood the node's log.
-pub(crate) fn open_unopened(workers: &Workers, attempt: u32) {
-    let image = workers.broker.view().image;
-    let mut update = Update::new(workers, &image);
-    for (id, index) in workers.broker.partitions().unopened() {
+pub(crate) fn open_unopened(components: &Components, attempt: u32) {
+    let image = components.broker.view().image;
+    let mut update = Update::new(components, &image);
+    for (id, index) in components.broker.partitions().unopened() {
         let is_needed = |topic: &&Arc<TopicImage>| {
             let partition = topic.partitions.get(&index);
-            partition.is_some_and(|it| it.needs_open_log(workers.broker.id(), &image.cluster))
+            partition.is_some_and(|it| it.needs_open_log(components.broker.id(), &image.cluster))
         };
         if let Some(topic) = image.topics.by_id(id).filter(is_needed) {
             update.visit(topic, [index], false);
@@ -149,7 +149,7 @@ fn refresh_settings(broker: &Arc<Broker>, view: &View) {
 
 /// Brings this broker's replicas in line with one image.
 struct Update<'a> {
-    workers: &'a Workers,
+    components: &'a Components,
     image: &'a Image,
     unopened: Vec<Assigned<'a>>,
     /// The partitions whose fetch position must be renewed, with the broker to fetch from.
@@ -159,9 +159,9 @@ struct Update<'a> {
 }
 
 impl<'a> Update<'a> {
-    fn new(workers: &'a Workers, image: &'a Image) -> Self {
+    fn new(components: &'a Components, image: &'a Image) -> Self {
         Update {
-            workers,
+            components,
             image,
             unopened: Vec::new(),
             leaders: Vec::new(),
@@ -188,7 +188,7 @@ impl<'a> Update<'a> {
     }
 
     fn visit(&mut self, topic: &'a TopicImage, indexes: impl IntoIterator<Item = PartitionIndex>, reconfigure: bool) {
-        let broker = &self.workers.broker;
+        let broker = &self.components.broker;
         let mut settings = None;
         for index in indexes {
             let Some(partition) = topic
@@ -223,19 +223,19 @@ impl<'a> Update<'a> {
                     self.assign(&running, &assigned);
                 }
                 None if partition.needs_open_log(broker.id(), &self.image.cluster) => self.unopened.push(assigned),
-                None => opening::look_for_leaderless(self.workers, self.image, &assigned),
+                None => opening::look_for_leaderless(self.components, self.image, &assigned),
             }
         }
     }
 
     /// Opens and starts the visited replicas that are not running. Returns those that fail.
     fn open(&mut self) -> Vec<(Assigned<'a>, LogDirectoriesError)> {
-        let (broker, unopened) = (&self.workers.broker, std::mem::take(&mut self.unopened));
+        let (broker, unopened) = (&self.components.broker, std::mem::take(&mut self.unopened));
         let mut failed = Vec::new();
         if unopened.is_empty() {
             return failed;
         }
-        let opened = opening::open(self.workers, self.image, &unopened);
+        let opened = opening::open(self.components, self.image, &unopened);
         checkpoint_in_sync_epochs(broker, unopened.iter().map(|it| (it.topic, it.index)));
         for (opened, assigned) in opened.into_iter().zip(unopened) {
             let Assigned { topic, index, .. } = assigned;
@@ -260,16 +260,16 @@ impl<'a> Update<'a> {
 
     /// Gives a running replica its role.
     fn assign(&mut self, running: &Arc<Partition>, assigned: &Assigned<'_>) {
-        let (workers, broker, partition) = (self.workers, &self.workers.broker, assigned.partition);
+        let (components, broker, partition) = (self.components, &self.components.broker, assigned.partition);
         let leads = partition.leader == Some(broker.id());
         if !leads {
-            workers.coordinators.stop(&assigned.topic.name, assigned.index);
+            components.coordinators.stop(&assigned.topic.name, assigned.index);
         }
         let state = PartitionState::of(partition, assigned.settings.min_insync_replicas as usize);
         let before = running.assign(state, broker.clock().monotonic());
         let has_left = before.in_sync.contains(&broker.id()) && !running.is_in_sync();
         if leads {
-            workers.coordinators.start(running);
+            components.coordinators.start(running);
         }
         if (before.leader, before.leader_epoch) != (partition.leader, partition.leader_epoch)
             || self.restarts_fetchers
@@ -280,9 +280,9 @@ impl<'a> Update<'a> {
         let (old, new) = (&before.in_sync, &partition.in_sync_replicas);
         if leads && !old.is_empty() && old.len() != new.len() {
             let counter = if new.len() < old.len() {
-                &workers.in_sync_shrinks
+                &components.in_sync_shrinks
             } else {
-                &workers.in_sync_expansions
+                &components.in_sync_expansions
             };
             counter.fetch_add(1, Ordering::Relaxed);
             info!(topic = %assigned.topic.name, partition = %assigned.index, ?old, ?new, "in-sync replicas changed");
@@ -300,14 +300,14 @@ impl<'a> Update<'a> {
             && let Some(directory) = broker.directories().current_directory(&assigned.name())
             && directory != recorded
         {
-            workers.assignments.add(assigned.topic.id, assigned.index, directory);
+            components.assignments.add(assigned.topic.id, assigned.index, directory);
         }
     }
 
     /// Starts the work that needs the image to be published.
     fn finish(self) {
-        self.workers.fetchers.follow(self.leaders);
-        self.workers.assignments.release();
+        self.components.fetchers.follow(self.leaders);
+        self.components.assignments.release();
     }
 }
 

@@ -8,6 +8,8 @@
 //! - If a disk fails or fills up, the move is cancelled and logged, and the partition stays in its directory.
 //! - A move that waits for the cleaner, or for the controller to record the previous move, yields to other moves.
 //! - The thread stops before the logs are closed. Unfinished moves start over at the next startup.
+//!
+//! After a crash, marker files identify the current log.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The state that handlers and workers share: identity, settings, the view of the cluster and the partitions.
+//! The state that handlers and components share: identity, settings, the view of the cluster and the partitions.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::Address;
+use futures_util::future::BoxFuture;
 use metadata::image::{ConfigResourceType, Endpoint};
 use model::{BrokerId, ErrorCode};
 use network::{CallError, Connector, Lane, Peer, Pool, RequestContext};
@@ -20,6 +21,13 @@ pub(crate) const DEBUGGING_REPLICA_ID: i32 = -2;
 /// A new attempt gets through a healed network sooner than the retransmissions of an old one.
 const CONNECT_WAIT_MAX: Duration = Duration::from_secs(2);
 const FIRST_FETCH_WITH_REPLICA_STATE: i16 = 15;
+
+/// Sends a request of this node to a broker, which may be this one.
+pub(crate) trait AskBroker: Send + Sync {
+    /// `None` if there is no response.
+    fn ask(self: Arc<Self>, broker: BrokerId, request: Request, wait: Duration)
+    -> BoxFuture<'static, Option<Response>>;
+}
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PeerError {

@@ -1,4 +1,14 @@
 //! The queues of share groups in the partitions that this broker leads, and the sessions of their consumers.
+//!
+//! A record in a queue takes these steps:
+//!
+//! 1. A share group's heartbeat notes the partitions without state (`coordinator::group::modern`). `coordinators::shares`
+//!    initializes them.
+//! 2. At the first ShareFetch, the leader's `task` loads a `SharePartition` from its share coordinator, which fences earlier
+//!    leaders.
+//! 3. A fetch locks records in memory. An acknowledgement changes them at once (docs/decisions/0038), and is confirmed when the
+//!    task has stored it in `__share_group_state`.
+//! 4. `dead_letters` writes a failed record to the dead-letter topic, and only then finishes it.
 
 mod dead_letters;
 mod gaps;
@@ -17,8 +27,10 @@ use coordinator::share::requests::ShareKey;
 use model::{ErrorCode, Fault, FaultCode, Monotonic};
 use protocol::Text;
 
+use crate::coordinators::Coordinators;
+use crate::node::Broker;
 use crate::partitions::Partition;
-use crate::workers::Workers;
+use crate::peers::AskBroker;
 pub(crate) use queue::{Offer, Queue};
 pub(crate) use reading::Room;
 pub(crate) use sessions::SessionPartitions;
@@ -32,6 +44,15 @@ const FAULTS_MAX: usize = 100;
 const INITIALIZATION_AGE_MAX: Duration = Duration::from_secs(30);
 const STATE_REMEDY: &str =
     "Check that topic __share_group_state exists, and that its partitions have enough in-sync replicas.";
+
+/// What the task of a queue works with.
+pub(crate) struct QueueParts {
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) coordinators: Arc<Coordinators>,
+    pub(crate) queues: Arc<ShareQueues>,
+    /// Takes the dead letters to the leader of their topic.
+    pub(crate) brokers: Arc<dyn AskBroker>,
+}
 
 #[derive(Default)]
 pub(crate) struct ShareQueues {
@@ -55,22 +76,21 @@ impl ShareQueues {
 
     /// Opens the queue if necessary. `reset` applies if the group has never read the partition.
     pub(crate) fn open(
-        workers: &Arc<Workers>,
+        parts: QueueParts,
         group_id: &Text,
         partition: &Arc<Partition>,
         reset: OffsetReset,
     ) -> Result<Arc<Queue>, ErrorCode> {
-        let (mut open, key) = (lock(&workers.queues.open), key_of(group_id, partition));
+        let queues = parts.queues.clone();
+        let mut open = lock(&queues.open);
+        let key = key_of(group_id, partition);
+
         match open.get(&key).filter(|it| it.is_current()) {
             Some(queue) => Ok(queue.clone()),
             None if open.len() >= QUEUES_MAX => Err(ErrorCode::ReplicaNotAvailable),
             None => {
-                let queue = Arc::new(Queue::new(
-                    key.clone(),
-                    partition.clone(),
-                    workers.broker.clock().clone(),
-                ));
-                tokio::spawn(task::run(workers.clone(), queue.clone(), reset));
+                let queue = Arc::new(Queue::new(key.clone(), partition.clone(), parts.broker.clock().clone()));
+                tokio::spawn(task::run(parts, queue.clone(), reset));
                 open.insert(key, queue.clone());
                 Ok(queue)
             }
@@ -103,15 +123,12 @@ impl ShareQueues {
 }
 
 /// Shows the queues that cannot go on in the cluster's health, with one fault for each cause.
-pub(crate) async fn report_faults(workers: Arc<Workers>) {
+pub(crate) async fn report_faults(broker: Arc<Broker>, queues: Arc<ShareQueues>) {
     loop {
         tokio::time::sleep(FAULT_CHECK_INTERVAL).await;
-        let (broker, now, mut causes) = (
-            &workers.broker,
-            workers.broker.clock().monotonic(),
-            BTreeMap::<_, Vec<_>>::new(),
-        );
-        let open = Vec::from_iter(lock(&workers.queues.open).values().cloned());
+        let now = broker.clock().monotonic();
+        let mut causes = BTreeMap::<_, Vec<_>>::new();
+        let open = Vec::from_iter(lock(&queues.open).values().cloned());
         for queue in open {
             if let Some(cause) = queue.lasting_trouble() {
                 causes
@@ -120,7 +137,7 @@ pub(crate) async fn report_faults(workers: Arc<Workers>) {
                     .push(queue.partition.topic_partition());
             }
         }
-        let mut failing = lock(&workers.queues.uninitialized);
+        let mut failing = lock(&queues.uninitialized);
         failing.retain(|_, (_, latest)| now.since(*latest) < INITIALIZATION_AGE_MAX);
         for (group_id, _) in failing
             .iter()

@@ -1,4 +1,12 @@
 //! Assigns each partition that this broker follows to a fetcher task. A leader has up to `num.replica.fetchers` of them.
+//!
+//! A follower copies its leader in these steps:
+//!
+//! 1. `metadata_listener` gives each replica its role. This module assigns each follower to a task for its leader.
+//! 2. The task sends Fetch requests in a session. The leader records each offset as that follower's progress, and answers with
+//!    records or with the point where the logs diverge. In-sync followers share one read (`shared_reads`).
+//! 3. The follower appends or truncates, syncs, and fetches again.
+//! 4. `in_sync_changes` sends the leaders' proposals to the controller. They take effect through the metadata log.
 
 mod task;
 

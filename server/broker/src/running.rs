@@ -11,6 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::{info, warn};
 
 use crate::assignments;
+use crate::components::Components;
 use crate::coordinators::{abort_forgotten_transactions, prune_share_state};
 use crate::directory_watch;
 use crate::file_watch;
@@ -21,7 +22,6 @@ use crate::metadata_listener;
 use crate::node::{Broker, BrokerParts};
 use crate::partitions::LogDirectoriesError;
 use crate::withdrawal::withdraw_unwritable;
-use crate::workers::Workers;
 
 /// How often logs that could not be opened are tried again.
 const REOPEN_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ pub enum StartError {
 /// A broker that is part of its cluster.
 pub struct RunningBroker {
     broker: Arc<Broker>,
-    workers: Arc<Workers>,
+    components: Arc<Components>,
     tasks: JoinSet<()>,
     heartbeats: AbortHandle,
     /// The reason for a fatal failure: the log directories failed, or the metadata stream ended.
@@ -59,11 +59,11 @@ pub async fn start(
     updates: mpsc::Receiver<MetadataUpdate>,
 ) -> Result<RunningBroker, StartError> {
     let broker = Broker::new(parts);
-    let workers = Workers::new(broker.clone());
+    let components = Components::new(broker.clone());
     let mut tasks = JoinSet::new();
     let (fail, mut failed) = watch::channel(None);
     tasks.spawn(follow(
-        workers.clone(),
+        components.clone(),
         registration.incarnation_id,
         updates,
         fail.clone(),
@@ -76,32 +76,32 @@ pub async fn start(
         why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
     let heartbeats = tasks.spawn(lifecycle::send_heartbeats(broker.clone(), fail));
-    tasks.spawn(in_sync_changes::watch_followers(workers.clone()));
+    tasks.spawn(in_sync_changes::watch_followers(components.clone()));
     tasks.spawn(in_sync_changes::send_proposals(broker.clone()));
     tasks.spawn(assignments::report_to_controller(
         broker.clone(),
-        workers.assignments.clone(),
+        components.assignments.clone(),
     ));
-    tasks.spawn(withdraw_unwritable(broker.clone(), workers.assignments.clone()));
+    tasks.spawn(withdraw_unwritable(broker.clone(), components.assignments.clone()));
     tasks.spawn(crate::acl_lease::keep_lease(broker.clone()));
-    tasks.spawn(abort_forgotten_transactions(workers.clone()));
-    tasks.spawn(prune_share_state(workers.clone()));
-    tasks.spawn(crate::queues::report_faults(workers.clone()));
-    housekeeping::spawn(&broker, workers.future_segments.clone(), &mut tasks);
-    workers.cleaner.start();
-    workers.scrubber.start();
-    workers.repairer.start();
+    tasks.spawn(abort_forgotten_transactions(components.coordinators.clone()));
+    tasks.spawn(prune_share_state(components.coordinators.clone()));
+    tasks.spawn(crate::queues::report_faults(broker.clone(), components.queues.clone()));
+    housekeeping::spawn(&broker, components.future_segments.clone(), &mut tasks);
+    components.cleaner.start();
+    components.scrubber.start();
+    components.repairer.start();
     let mut views = broker.views();
     tokio::select! {
         shown = views.wait_for(|view| view.shows(broker.id(), epoch)) => drop(shown),
         why = why_failed(&mut failed) => return Err(StartError::Fatal(why)),
     }
-    workers.mover.start();
+    components.mover.start();
     tasks.spawn(file_watch::keep_watch(broker.clone()));
     info!(broker_id = %broker.id(), broker_epoch = epoch, "broker is running");
     Ok(RunningBroker {
         broker,
-        workers,
+        components,
         tasks,
         heartbeats,
         failed,
@@ -110,7 +110,7 @@ pub async fn start(
 
 /// Applies metadata updates in order. Between updates, retries the logs that failed to open.
 async fn follow(
-    workers: Arc<Workers>,
+    components: Arc<Components>,
     incarnation: Uuid,
     mut updates: mpsc::Receiver<MetadataUpdate>,
     fail: watch::Sender<Option<String>>,
@@ -124,18 +124,18 @@ async fn follow(
                 Some(update) => Some(update),
                 None => break,
             },
-            _ = reopen.tick(), if workers.broker.partitions().has_unopened() => None,
+            _ = reopen.tick(), if components.broker.partitions().has_unopened() => None,
         };
         attempt += u32::from(update.is_none());
-        let workers = workers.clone();
+        let components = components.clone();
         let applied = tokio::task::spawn_blocking(move || match update {
             Some((delta, image)) => {
-                if metadata_listener::apply(&workers, incarnation, &delta, image) {
+                if metadata_listener::apply(&components, incarnation, &delta, image) {
                     // Done between two updates, so that no log is created for a later image meanwhile.
-                    housekeeping::set_strays_aside(&workers.broker);
+                    housekeeping::set_strays_aside(&components.broker);
                 }
             }
-            None => metadata_listener::open_unopened(&workers, attempt),
+            None => metadata_listener::open_unopened(&components, attempt),
         });
         if let Err(error) = applied.await {
             warn!(%error, "cannot apply further metadata updates");
@@ -161,8 +161,8 @@ impl RunningBroker {
     }
 
     #[must_use]
-    pub fn workers(&self) -> &Arc<Workers> {
-        &self.workers
+    pub fn components(&self) -> &Arc<Components> {
+        &self.components
     }
 
     /// Waits for a fatal failure and returns its reason.
@@ -183,8 +183,8 @@ impl RunningBroker {
     /// If a log cannot be closed cleanly. The directories must then not be marked as clean.
     pub async fn stop(mut self) -> Result<i64, LogDirectoriesError> {
         self.tasks.shutdown().await;
-        let workers = self.workers.clone();
-        let _ = tokio::task::spawn_blocking(move || workers.stop()).await;
+        let components = self.components.clone();
+        let _ = tokio::task::spawn_blocking(move || components.stop()).await;
         let broker = self.broker.clone();
         let epoch = broker.epoch();
         let closed = tokio::task::spawn_blocking(move || {

@@ -26,7 +26,7 @@ use tokio::task::JoinSet;
 
 use crate::controller_client::{ControllerChannel, ControllerError, ControllerFuture};
 use crate::partitions::{LogDirectories, LogDisk};
-use crate::{Broker, BrokerDispatch, BrokerParts, Clock, ControllerClient, LeaderPlacement, Workers};
+use crate::{Broker, BrokerDispatch, BrokerParts, Clock, Components, ControllerClient, LeaderPlacement};
 
 const NODE: i32 = 1;
 const DIRECTORY_ID: Uuid = Uuid::from_bytes([9; 16]);
@@ -93,7 +93,7 @@ pub struct TestBroker {
     pub client: Client,
     dispatch: Arc<BrokerDispatch>,
     broker: Arc<Broker>,
-    workers: Arc<Workers>,
+    components: Arc<Components>,
     replay: Mutex<Replay>,
     _tasks: JoinSet<()>,
 }
@@ -103,15 +103,15 @@ impl TestBroker {
     #[must_use]
     pub fn start(log: &Path) -> Self {
         let broker = broker(log);
-        let workers = Workers::new(broker.clone());
-        let dispatch = Arc::new(BrokerDispatch::new(workers.clone(), Arc::default()));
+        let components = Components::new(broker.clone());
+        let dispatch = Arc::new(BrokerDispatch::new(components.clone(), Arc::default()));
         let mut tasks = JoinSet::new();
         tasks.spawn(crate::housekeeping::flush(broker.clone()));
         let node = TestBroker {
             client: Client::in_process(dispatch.clone(), broker.id(), client::Options::default()),
             dispatch,
             broker,
-            workers,
+            components,
             replay: Mutex::default(),
             _tasks: tasks,
         };
@@ -139,7 +139,7 @@ impl TestBroker {
             replay.record(&record).unwrap();
         }
         let (delta, image) = replay.take().unwrap();
-        crate::metadata_listener::apply(&self.workers, model::Uuid::ZERO, &delta, Arc::new(image));
+        crate::metadata_listener::apply(&self.components, model::Uuid::ZERO, &delta, Arc::new(image));
     }
 
     #[must_use]
@@ -258,7 +258,7 @@ impl TestBroker {
     }
 }
 
-/// A broker without workers or metadata.
+/// A broker without components or metadata.
 pub(crate) fn broker(log: &Path) -> Arc<Broker> {
     if !log.join("meta.properties").exists() {
         std::fs::create_dir_all(log).unwrap();

@@ -5,7 +5,7 @@ mod traffic;
 use std::sync::Arc;
 
 use api::compaction::{CompactionBacklog, CompactionRound, CompactionState, PartitionCompaction};
-use broker::{ReplicationFigures, Workers};
+use broker::{Components, ReplicationFigures};
 use gateway::{Compaction, Figure, Figures};
 use network::ListenerMetrics;
 use quorum::ControllerHandle;
@@ -13,7 +13,7 @@ use quorum::ControllerHandle;
 pub(crate) use traffic::of_listener;
 
 /// Returns a function that samples the metrics of a node with the broker role.
-pub(crate) fn of(broker: &Arc<Workers>, handle: ControllerHandle, listeners: Vec<ListenerMetrics>) -> Figures {
+pub(crate) fn of(broker: &Arc<Components>, handle: ControllerHandle, listeners: Vec<ListenerMetrics>) -> Figures {
     let broker = broker.clone();
     Arc::new(move || {
         let cleaner = broker.cleaner_figures();
@@ -233,7 +233,7 @@ fn replication(figures: &ReplicationFigures) -> Vec<Figure> {
 }
 
 /// Returns a function that samples the compaction progress of a topic's partitions.
-pub(crate) fn compaction(broker: &Arc<Workers>) -> Compaction {
+pub(crate) fn compaction(broker: &Arc<Components>) -> Compaction {
     let broker = broker.clone();
     Arc::new(move |topic| {
         let progress = broker.compaction(topic);

@@ -23,7 +23,6 @@ use tracing::warn;
 use super::Coordinators;
 use crate::internal_topics::TRANSACTIONS_TOPIC;
 use crate::partitions::Partition;
-use crate::workers::Workers;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The coordinators are asked only about transactions that have been open for this long.
@@ -41,11 +40,11 @@ struct Open {
 type Known = BTreeSet<(i64, Text, i32)>;
 
 /// Runs until the task is aborted.
-pub(crate) async fn abort_forgotten_transactions(workers: Arc<Workers>) {
+pub(crate) async fn abort_forgotten_transactions(coordinators: Arc<Coordinators>) {
     let mut first_seen = BTreeMap::<(PartitionKey, ProducerId, Offset), Monotonic>::new();
     loop {
         sleep(CHECK_INTERVAL).await;
-        let mut held_back = workers.broker.partitions().all();
+        let mut held_back = coordinators.broker.partitions().all();
         held_back.retain(|it| it.is_leader() && it.last_stable_offset() < it.ends().high_watermark);
         let mut open = Vec::new();
         if !held_back.is_empty() {
@@ -53,7 +52,8 @@ pub(crate) async fn abort_forgotten_transactions(workers: Arc<Workers>) {
             let found = tokio::task::spawn_blocking(move || held_back.iter().flat_map(open_transactions).collect());
             open = found.await.unwrap_or_default();
         }
-        let (now, earlier) = (workers.broker.clock().monotonic(), std::mem::take(&mut first_seen));
+        let now = coordinators.broker.clock().monotonic();
+        let earlier = std::mem::take(&mut first_seen);
         open.retain(|it: &Open| {
             let key = (it.partition.key(), it.producer.id, it.first_offset);
             let since = earlier.get(&key).copied().unwrap_or(now);
@@ -62,7 +62,7 @@ pub(crate) async fn abort_forgotten_transactions(workers: Arc<Workers>) {
         });
         open.truncate(SUSPECTS_MAX);
         if !open.is_empty() {
-            workers.coordinators.abort_if_forgotten(&open).await;
+            coordinators.abort_if_forgotten(&open).await;
         }
     }
 }

@@ -21,7 +21,6 @@ use crate::internal_topics::SHARE_TOPIC;
 use crate::peers::own_context;
 use crate::topic_creation::create_coordinator_topic;
 use crate::view::View;
-use crate::workers::Workers;
 
 pub(crate) const SHARE_STATE_VERSIONS: [(ApiKey, RangeInclusive<i16>); 5] = [
     (ApiKey::InitializeShareGroupState, 0..=0),
@@ -143,11 +142,12 @@ impl Coordinators {
 }
 
 /// Writes the checkpoints that are due, and deletes the records before those that are committed.
-pub(crate) async fn prune_share_state(workers: Arc<Workers>) {
+pub(crate) async fn prune_share_state(coordinators: Arc<Coordinators>) {
     loop {
         sleep(PRUNE_INTERVAL).await;
-        for coordinator in workers.coordinators.shares.all() {
-            let (partition, broker) = (coordinator.partition().clone(), workers.broker.clone());
+        for coordinator in coordinators.shares.all() {
+            let partition = coordinator.partition().clone();
+            let broker = coordinators.broker.clone();
             coordinator.notify(&|shard, now, effects| {
                 if shard.is_checkpoint_due() {
                     let topics = View {

@@ -25,21 +25,21 @@ use protocol::messages::alter_replica_log_dirs_response::{
 };
 use tracing::{info, warn};
 
+use crate::components::Components;
 use crate::node::Broker;
 use crate::partitions::LogDirectories;
-use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=2;
 
 /// Runs on the blocking pool because it creates the directories of future replicas.
-pub(crate) async fn handle(workers: &Arc<Workers>, request: AlterReplicaLogDirsRequest) -> Answer {
-    let workers = workers.clone();
-    let done = tokio::task::spawn_blocking(move || answer(&workers, &request)).await;
+pub(crate) async fn handle(components: &Arc<Components>, request: AlterReplicaLogDirsRequest) -> Answer {
+    let components = components.clone();
+    let done = tokio::task::spawn_blocking(move || answer(&components, &request)).await;
     // The node is shutting down.
     done.map_or(Answer::Close, Answer::now)
 }
 
-fn answer(workers: &Arc<Workers>, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+fn answer(components: &Arc<Components>, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     // If a partition is listed twice, the last directory wins.
     let mut wanted: BTreeMap<(&str, i32), &str> = BTreeMap::new();
     for directory in &request.dirs {
@@ -51,7 +51,7 @@ fn answer(workers: &Arc<Workers>, request: &AlterReplicaLogDirsRequest) -> Alter
     }
     let mut topics: BTreeMap<&str, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     for ((topic, partition), path) in wanted {
-        let code = alter(&workers.broker, topic, partition, path)
+        let code = alter(&components.broker, topic, partition, path)
             .err()
             .unwrap_or(ErrorCode::None);
         let results = topics.entry(topic).or_default();
@@ -61,7 +61,7 @@ fn answer(workers: &Arc<Workers>, request: &AlterReplicaLogDirsRequest) -> Alter
             ..AlterReplicaLogDirPartitionResult::default()
         });
     }
-    workers.mover.wake();
+    components.mover.wake();
     let results = topics
         .into_iter()
         .map(|(name, partitions)| AlterReplicaLogDirTopicResult {

@@ -34,6 +34,7 @@ use security::{CallContext, Operation, Resource};
 use storage::Wait;
 use tokio::time::Instant;
 
+use crate::components::Components;
 use crate::errors::Refusal;
 use crate::handlers::keep_last_entries;
 use crate::leader_hints;
@@ -41,7 +42,6 @@ use crate::node::Broker;
 use crate::partitions::{FetchWait, Isolation, Partition, Slice, TopicKey};
 use crate::peers::DEBUGGING_REPLICA_ID;
 use crate::response_memory::{ResponseMemory, await_disk_turn};
-use crate::workers::Workers;
 use source::Reader;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 4..=18;
@@ -83,8 +83,8 @@ struct Found {
     on_disk: bool,
 }
 
-pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: FetchRequest) -> Answer {
-    answer(workers, context, request).await.unwrap_or_else(|code| {
+pub(crate) async fn handle(components: &Arc<Components>, context: &RequestContext, request: FetchRequest) -> Answer {
+    answer(components, context, request).await.unwrap_or_else(|code| {
         Answer::now(FetchResponse {
             error_code: code.code(),
             ..FetchResponse::default()
@@ -93,11 +93,11 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
 }
 
 async fn answer(
-    workers: &Arc<Workers>,
+    components: &Arc<Components>,
     context: &RequestContext,
     mut request: FetchRequest,
 ) -> Result<Answer, ErrorCode> {
-    let broker = &workers.broker;
+    let broker = &components.broker;
     let replica_id = if context.api_version >= 15 {
         request.replica_state.replica_id
     } else {
@@ -106,7 +106,7 @@ async fn answer(
     if replica_id >= 0 || replica_id == DEBUGGING_REPLICA_ID {
         let follower = FollowerIdentity::of(&request, &broker.view().image);
         if let Some(follower) = follower.filter(|_| context.api_version >= FIRST_WITH_TOPIC_IDS) {
-            return follower::handle(workers, follower, &request).await.map(Answer::now);
+            return follower::handle(components, follower, &request).await.map(Answer::now);
         }
     }
     let sessions_max = if replica_id == CONSUMER_REPLICA_ID {
@@ -116,11 +116,11 @@ async fn answer(
     };
     let uses_topic_ids = context.api_version >= FIRST_WITH_TOPIC_IDS;
     if let Some(session) =
-        workers
+        components
             .consumer_sessions
             .take(context.connection, &mut request, uses_topic_ids, sessions_max)?
     {
-        return Box::pin(session::handle(workers, context, session, request)).await;
+        return Box::pin(session::handle(components, context, session, request)).await;
     }
     let (deadline, mut has_waited) = (deadline_of(&request), false);
     let fetch = Arc::new(Fetch::new(broker, context, replica_id, request));

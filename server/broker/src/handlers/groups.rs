@@ -14,10 +14,10 @@ use protocol::messages::delete_share_group_offsets_request::{
 use protocol::{ApiKey, Request, Response, Text};
 use security::Resource;
 
+use crate::components::Components;
 use crate::coordinators::Extras;
 use crate::node::Broker;
 use crate::peers::own_context;
-use crate::workers::Workers;
 
 pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 14] = [
     (ApiKey::ConsumerGroupHeartbeat, 0..=1),
@@ -39,14 +39,14 @@ pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 14] = [
 /// A member's heartbeat waits this long for another request that initializes the group's partitions.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 
-pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
-    let (broker, coordinators) = (&workers.broker, &workers.coordinators);
+pub(crate) async fn handle(components: &Arc<Components>, context: &RequestContext, request: Request) -> Answer {
+    let (broker, coordinators) = (&components.broker, &components.coordinators);
     if let Err(reason) = check_enabled(broker, &request) {
         return super::refuse(&request, context, ErrorCode::UnsupportedVersion, &reason);
     }
     if let Request::DeleteGroups(it) = &request {
         for group_id in &it.groups_names {
-            Box::pin(delete_share_state(workers, group_id)).await;
+            Box::pin(delete_share_state(components, group_id)).await;
         }
     }
     let mut response = coordinators.groups.call(context, &request, Extras::default()).await;
@@ -55,7 +55,7 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
         && let Ok(turn) = tokio::time::timeout(TURN_WAIT_MAX, coordinators.share_turn(&it.group_id)).await
     {
         let outcome = Box::pin(coordinators.do_share_work(&it.group_id, &turn)).await;
-        workers
+        components
             .queues
             .note_initialization(&it.group_id, outcome, broker.clock().monotonic());
     }
@@ -90,8 +90,8 @@ fn check_enabled(broker: &Broker, request: &Request) -> Result<(), String> {
 }
 
 /// The coordinator refuses to delete a share group that has members or state, so it reports any failure of this.
-async fn delete_share_state(workers: &Workers, group_id: &Text) {
-    let coordinators = &workers.coordinators;
+async fn delete_share_state(components: &Components, group_id: &Text) {
+    let coordinators = &components.coordinators;
     let known = coordinators.share_topics(group_id).unwrap_or_default().topics;
     let topics = Vec::from_iter(known.into_iter().map(|it| DeleteShareGroupOffsetsRequestTopic {
         topic_name: it.1,
@@ -113,6 +113,6 @@ async fn delete_share_state(workers: &Workers, group_id: &Text) {
         .await;
     if matches!(response, Response::DeleteShareGroupOffsets(it) if it.error_code == ErrorCode::None.code()) {
         let _reported_later = coordinators.do_share_work(group_id, &turn).await;
-        workers.queues.doubt(group_id);
+        components.queues.doubt(group_id);
     }
 }

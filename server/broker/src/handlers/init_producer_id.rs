@@ -11,13 +11,13 @@ use network::Answer;
 use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::messages::init_producer_id_response::InitProducerIdResponse;
 
-use crate::workers::Workers;
+use crate::components::Components;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=5;
 
-pub(crate) async fn handle(workers: &Arc<Workers>, request: &InitProducerIdRequest) -> Answer {
+pub(crate) async fn handle(components: &Arc<Components>, request: &InitProducerIdRequest) -> Answer {
     let drawn = match (request.producer_id < 0) == (request.producer_epoch < 0) {
-        true => workers.new_producer_id().await,
+        true => components.new_producer_id().await,
         false => Err(ErrorCode::InvalidRequest),
     };
     let (code, producer_id, producer_epoch) = match drawn {

@@ -11,7 +11,6 @@
 //! - No batch of an idempotent producer overtakes one that was refused. See [`replication::RefusedBatches`].
 //! - A transactional batch is verified with its coordinator. It is acknowledged only when it is committed, also with acks=1.
 
-mod ordering;
 mod transactional;
 
 use std::ops::RangeInclusive;
@@ -31,13 +30,12 @@ use storage::{IncomingBatch, Origin, ValidatedBatch};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::{Instant, timeout_at};
 
+use crate::components::Components;
 use crate::errors::Refusal;
 use crate::leader_hints;
 use crate::node::Broker;
 use crate::partitions::{Committed, Partition, TopicKey};
 use crate::validators::LoadDeadline;
-use crate::workers::Workers;
-pub(crate) use ordering::ProducerOrder;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 3..=13;
 pub(crate) const ADVERTISED: RangeInclusive<i16> = 0..=13;
@@ -84,11 +82,14 @@ struct Wait {
 }
 
 /// Starts the requests in order and returns one answer for each. Batches for the same partition are written together.
-pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext, ProduceRequest)>) -> Vec<Answer> {
+pub(crate) async fn handle(
+    components: &Arc<Components>,
+    requests: Vec<(RequestContext, ProduceRequest)>,
+) -> Vec<Answer> {
     let mut started = Vec::with_capacity(requests.len());
     let mut accepted = Vec::with_capacity(requests.len());
     for (context, request) in requests {
-        started.push(accept(workers, context, request, started.len(), &mut accepted).await);
+        started.push(accept(components, context, request, started.len(), &mut accepted).await);
     }
     // The sort is stable, so each partition's batches keep their order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
@@ -99,14 +100,14 @@ pub(crate) async fn handle(workers: &Arc<Workers>, requests: Vec<(RequestContext
             && !next.is_transactional
     };
     for together in accepted.chunk_by(go_together) {
-        append_in_order(workers, together, &mut started);
+        append_in_order(components, together, &mut started);
     }
-    started.into_iter().map(|it| it.answer(&workers.broker)).collect()
+    started.into_iter().map(|it| it.answer(&components.broker)).collect()
 }
 
 /// Checks each batch of a request and rejects those that must not reach a log.
 async fn accept(
-    workers: &Arc<Workers>,
+    components: &Arc<Components>,
     context: RequestContext,
     request: ProduceRequest,
     request_at: usize,
@@ -122,23 +123,23 @@ async fn accept(
         waits: Vec::new(),
         failed: false,
     };
-    let broker = &workers.broker;
+    let broker = &components.broker;
     let now = broker.clock().now();
     let mut load_deadline = LoadDeadline::default();
     let first_accepted = accepted.len();
     for (topic_at, topic) in request.topic_data.into_iter().enumerate() {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
-            let sequence = ordering::sequence_of(&topic, data);
+            let sequence = crate::producer_order::sequence_of(&topic, data);
             let checked = async {
                 let (partition, batch) = check(broker, version, request.acks, &topic, data)?;
                 let is_transactional = BatchHeader::parse(&batch).is_ok_and(|it| it.attributes.is_transactional());
                 if is_transactional && request.transactional_id.is_none() {
                     return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
                 }
-                check_writer(workers, &started.context, &partition)?;
-                let mut validated = workers.validator.validate(&batch, &partition.options(), now).await?;
-                let validators = &workers.topic_validators;
+                check_writer(components, &started.context, &partition)?;
+                let mut validated = components.validator.validate(&batch, &partition.options(), now).await?;
+                let validators = &components.topic_validators;
                 if let Some(wanted) = partition.schema_validation() {
                     let checked = validated
                         .map_or_else(|| storage::ValidatedBatch::new(&batch, &partition.options(), now), Ok)?;
@@ -175,7 +176,7 @@ async fn accept(
                 }
                 Err(refusal) => {
                     started.failed = true;
-                    note_outcome(workers, sequence, Some(&refusal));
+                    note_outcome(components, sequence, Some(&refusal));
                     failure(data.index, &refusal)
                 }
             };
@@ -190,7 +191,7 @@ async fn accept(
     }
     if let Some(id) = &request.transactional_id {
         let batches = accepted.split_off(first_accepted);
-        accepted.extend(Box::pin(transactional::verify(workers, id, &mut started, batches)).await);
+        accepted.extend(Box::pin(transactional::verify(components, id, &mut started, batches)).await);
     }
     started
 }
@@ -231,9 +232,9 @@ fn check(
 
 /// Keeps a tool that writes to all topics from deleting processors or corrupting their state. This is no access control: any
 /// client can claim the id.
-fn check_writer(workers: &Workers, context: &RequestContext, partition: &Partition) -> Result<(), Refusal> {
+fn check_writer(components: &Components, context: &RequestContext, partition: &Partition) -> Result<(), Refusal> {
     let topic = partition.topic();
-    let holds_state = crate::internal_topics::is_own(topic) || workers.topic_validators.is_changelog(topic);
+    let holds_state = crate::internal_topics::is_own(topic) || components.topic_validators.is_changelog(topic);
     if !holds_state || context.client_id.as_deref() == Some(client::NODE_CLIENT_ID) {
         return Ok(());
     }
@@ -243,37 +244,37 @@ fn check_writer(workers: &Workers, context: &RequestContext, partition: &Partiti
 
 /// Appends the batches for one partition. If the log does not know one of their producers, each batch depends on the
 /// outcome of the one before, and is appended alone.
-fn append_in_order(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
-    let now = workers.broker.clock().monotonic();
+fn append_in_order(components: &Components, together: &[Accepted], started: &mut [Started]) {
+    let now = components.broker.clock().monotonic();
     let history = |batch: BatchSequence| together[0].partition.producer_history(batch.producer(), now);
     let mut sequences = together.iter().filter_map(|accepted| accepted.sequence);
     if sequences.all(|batch| history(batch) == ProducerHistory::Known) {
-        return append(workers, together, started);
+        return append(components, together, started);
     }
     for accepted in together {
         let check = |batch| {
             transactional::check_first_sequence(accepted, history(batch), &started[accepted.position.0])?;
-            workers.producer_order.check(batch, history(batch), now)
+            components.producer_order.check(batch, history(batch), now)
         };
         match accepted.sequence.map_or(Ok(()), check) {
-            Ok(()) => append(workers, std::slice::from_ref(accepted), started),
+            Ok(()) => append(components, std::slice::from_ref(accepted), started),
             Err(refusal) => {
-                note_outcome(workers, accepted.sequence, Some(&refusal));
+                note_outcome(components, accepted.sequence, Some(&refusal));
                 started[accepted.position.0].refuse(accepted.position, &refusal);
             }
         }
     }
 }
 
-fn note_outcome(workers: &Workers, sequence: Option<BatchSequence>, refusal: Option<&Refusal>) {
+fn note_outcome(components: &Components, sequence: Option<BatchSequence>, refusal: Option<&Refusal>) {
     if let Some(batch) = sequence {
-        let now = workers.broker.clock().monotonic();
-        workers.producer_order.note(batch, refusal, now);
+        let now = components.broker.clock().monotonic();
+        components.producer_order.note(batch, refusal, now);
     }
 }
 
 /// Passes batches for one partition to its log.
-fn append(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
+fn append(components: &Components, together: &[Accepted], started: &mut [Started]) {
     let produced = together.iter().map(|accepted| Produced {
         batch: match &accepted.validated {
             Some(validated) => IncomingBatch::Validated(validated),
@@ -289,14 +290,14 @@ fn append(workers: &Workers, together: &[Accepted], started: &mut [Started]) {
         is_transactional,
         ..
     } = &together[0];
-    let now = workers.broker.clock().now();
+    let now = components.broker.clock().now();
     let outcomes = match is_transactional {
         true => vec![partition.append_transactional(produced[0], *guard, *expected_offset, Origin::Client, now)],
         false => partition.append_all(&produced, *expected_offset, Origin::Client, now),
     };
     let log_start_offset = partition.ends().log_start_offset.get();
     for (Accepted { position, sequence, .. }, outcome) in together.iter().zip(outcomes) {
-        note_outcome(workers, *sequence, outcome.as_ref().err());
+        note_outcome(components, *sequence, outcome.as_ref().err());
         let started = &mut started[position.0];
         let response = &mut started.response.responses[position.1].partition_responses[position.2];
         match outcome {

@@ -27,12 +27,12 @@ use protocol::share::{CLOSING_EPOCH, OPENING_EPOCH, is_sessionless};
 use protocol::{Request, Text};
 use security::{Operation, Resource};
 
+use crate::components::Components;
 use crate::errors::Refusal;
 use crate::leader_hints;
 use crate::partitions::{Partition, TopicKey};
-use crate::queues::{Queue, ShareQueues};
+use crate::queues::{Queue, QueueParts, ShareQueues};
 use crate::response_memory::ResponseMemory;
-use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=2;
 /// A fetch without a session can get records from offsets that an operator has replaced this long ago.
@@ -42,7 +42,7 @@ const REFUSAL_DELAY: Duration = Duration::from_millis(500);
 
 /// A request in progress.
 struct Exchange<'a> {
-    workers: &'a Arc<Workers>,
+    components: &'a Arc<Components>,
     context: &'a RequestContext,
     request: &'a ShareFetchRequest,
     group_id: &'a Text,
@@ -52,14 +52,14 @@ struct Exchange<'a> {
     rows: BTreeMap<PartitionId, PartitionData>,
 }
 
-pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
+pub(crate) async fn handle(components: &Arc<Components>, context: &RequestContext, request: Request) -> Answer {
     let (request, is_fetch) = match request {
         Request::ShareFetch(it) => (it, true),
         Request::ShareAcknowledge(it) => (acknowledging::as_fetch(it), false),
         _ => return Answer::Close,
     };
     let mut memory = ResponseMemory::new(context.is_remote());
-    let mut response = answer(workers, context, &request, is_fetch, &mut memory)
+    let mut response = answer(components, context, &request, is_fetch, &mut memory)
         .await
         .unwrap_or_else(|it| ShareFetchResponse {
             error_code: it.code.code(),
@@ -77,7 +77,7 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
     {
         row.error_code = row.acknowledge_error_code;
     }
-    leader_hints::add_to_share_fetch(&workers.broker, context, &mut response);
+    leader_hints::add_to_share_fetch(&components.broker, context, &mut response);
     if is_fetch {
         memory.answer(response)
     } else {
@@ -86,13 +86,13 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
 }
 
 async fn answer(
-    workers: &Arc<Workers>,
+    components: &Arc<Components>,
     context: &RequestContext,
     request: &ShareFetchRequest,
     is_fetch: bool,
     memory: &mut ResponseMemory,
 ) -> Result<ShareFetchResponse, Refusal> {
-    let broker = &workers.broker;
+    let broker = &components.broker;
     broker
         .view()
         .image
@@ -103,14 +103,14 @@ async fn answer(
     let (group_id, member_id, has_session) = (&key.0, &key.1, !is_sessionless(&request.unknown_tagged_fields));
     let lately = Monotonic::from_start(broker.clock().monotonic().since_start().saturating_sub(STATE_AGE_MAX));
     let partitions = match has_session {
-        true => workers
+        true => components
             .queues
             .continue_session(broker, context, &key, request, is_fetch)?,
         false => named(request).map(|it| (it.0, lately)).collect(),
     };
     let options = broker.group_options(group_id);
     let mut exchange = Exchange {
-        workers,
+        components,
         context,
         request,
         group_id,
@@ -124,7 +124,7 @@ async fn answer(
     }
     let unsaved = exchange.acknowledge(is_fetch);
     if has_session && request.share_session_epoch == CLOSING_EPOCH {
-        workers.queues.close_session(broker, &key, &context.caller);
+        components.queues.close_session(broker, &key, &context.caller);
     }
     exchange.await_saves(unsaved).await;
     if is_fetch && !partitions.is_empty() && (request.max_records > 0 || !has_session) {
@@ -169,7 +169,7 @@ fn named(request: &ShareFetchRequest) -> impl Iterator<Item = (PartitionId, &Fet
 impl Exchange<'_> {
     /// Checks the caller's right each time, because a session outlives its request, and a fetch can wait for long.
     fn partition(&self, (topic_id, index): PartitionId) -> Result<Arc<Partition>, ErrorCode> {
-        let (broker, caller) = (&self.workers.broker, &self.context.caller);
+        let (broker, caller) = (&self.components.broker, &self.context.caller);
         let authorizer = broker.authorizer();
         if !authorizer.allows_all(caller) {
             let name = broker.view().name(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
@@ -184,7 +184,7 @@ impl Exchange<'_> {
     }
 
     fn may_read_group(&self) -> bool {
-        let authorizer = self.workers.broker.authorizer();
+        let authorizer = self.components.broker.authorizer();
         authorizer.allows(&self.context.caller, Operation::Read, Resource::Group(self.group_id))
     }
 
@@ -194,8 +194,14 @@ impl Exchange<'_> {
         } else {
             OffsetReset::Earliest
         };
+        let parts = QueueParts {
+            broker: self.components.broker.clone(),
+            coordinators: self.components.coordinators.clone(),
+            queues: self.components.queues.clone(),
+            brokers: self.components.clone(),
+        };
         ShareQueues::open(
-            self.workers,
+            parts,
             self.group_id,
             partition,
             self.options.offset_reset.unwrap_or(usual),

@@ -27,8 +27,9 @@ use protocol::{ApiKey, Request, Response, Text};
 use security::{Operation, Resource};
 
 use super::refuse;
+use crate::components::Components;
 use crate::coordinators::Extras;
-use crate::workers::Workers;
+use crate::peers::AskBroker;
 
 pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 3] = [
     (ApiKey::DescribeShareGroupOffsets, 0..=1),
@@ -40,28 +41,28 @@ const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
-pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
-    if let Err(reason) = workers.broker.view().image.check_enabled(FeaturesImage::SHARE) {
+pub(crate) async fn handle(components: &Arc<Components>, context: &RequestContext, request: Request) -> Answer {
+    if let Err(reason) = components.broker.view().image.check_enabled(FeaturesImage::SHARE) {
         return refuse(&request, context, ErrorCode::UnsupportedVersion, &reason);
     }
     let group_id = match &request {
         Request::AlterShareGroupOffsets(it) => &it.group_id,
         Request::DeleteShareGroupOffsets(it) => &it.group_id,
-        Request::DescribeShareGroupOffsets(it) => return describe(workers, context, &it.groups).await,
+        Request::DescribeShareGroupOffsets(it) => return describe(components, context, &it.groups).await,
         _ => return Answer::Close,
     };
-    let changed = change(workers, context, &request, group_id).await;
-    workers.queues.doubt(group_id);
+    let changed = change(components, context, &request, group_id).await;
+    components.queues.doubt(group_id);
     changed.map_or_else(|code| refuse(&request, context, code, code.name()), Answer::now)
 }
 
 async fn change(
-    workers: &Workers,
+    components: &Components,
     context: &RequestContext,
     request: &Request,
     group_id: &Text,
 ) -> Result<Response, ErrorCode> {
-    let coordinators = &workers.coordinators;
+    let coordinators = &components.coordinators;
     let turn = coordinators.share_turn(group_id).await;
     if let Request::AlterShareGroupOffsets(_) = request {
         // An interrupted deletion must not take the new offsets.
@@ -72,7 +73,7 @@ async fn change(
         (Request::AlterShareGroupOffsets(request), Response::AlterShareGroupOffsets(response))
             if response.error_code == 0 =>
         {
-            set_offsets(workers, request, response).await?;
+            set_offsets(components, request, response).await?;
         }
         (_, Response::DeleteShareGroupOffsets(response)) if response.error_code == 0 => {}
         _ => return Ok(response),
@@ -82,11 +83,11 @@ async fn change(
 
 /// The response has a row for each of the request, in the same order.
 async fn set_offsets(
-    workers: &Workers,
+    components: &Components,
     request: &AlterShareGroupOffsetsRequest,
     response: &mut AlterShareGroupOffsetsResponse,
 ) -> Result<(), ErrorCode> {
-    let state_epoch = workers.coordinators.share_topics(&request.group_id)?.epoch;
+    let state_epoch = components.coordinators.share_topics(&request.group_id)?.epoch;
     let (mut requests, mut rows) = (Vec::new(), Vec::new());
     for (asked, topic) in request.topics.iter().zip(&mut response.responses) {
         for (asked, row) in asked
@@ -106,26 +107,26 @@ async fn set_offsets(
             rows.push(row);
         }
     }
-    let outcomes = workers.coordinators.share_states(&requests).await;
+    let outcomes = components.coordinators.share_states(&requests).await;
     for (row, outcome) in rows.into_iter().zip(outcomes) {
         row.error_code = outcome.err().unwrap_or(ErrorCode::None).code();
     }
     Ok(())
 }
 
-async fn describe(workers: &Arc<Workers>, context: &RequestContext, groups: &[AskedGroup]) -> Answer {
+async fn describe(components: &Arc<Components>, context: &RequestContext, groups: &[AskedGroup]) -> Answer {
     let mut response = DescribeShareGroupOffsetsResponse::default();
     for asked in groups {
         let mut group = Group {
             group_id: asked.group_id.clone(),
             ..Default::default()
         };
-        match empty_rows(workers, context, asked) {
+        match empty_rows(components, context, asked) {
             Ok(topics) => group.topics = topics,
             Err(code) => group.error_code = code.code(),
         }
         for topic in group.topics.iter_mut().filter(|it| !it.topic_id.is_zero()) {
-            fill(workers, &asked.group_id, topic).await;
+            fill(components, &asked.group_id, topic).await;
         }
         response.groups.push(group);
     }
@@ -133,9 +134,9 @@ async fn describe(workers: &Arc<Workers>, context: &RequestContext, groups: &[As
 }
 
 /// A topic that is unknown or denied has no id. A partition that was added to a topic starts at 0, although the group has yet to notice it.
-fn empty_rows(workers: &Workers, context: &RequestContext, asked: &AskedGroup) -> Result<Vec<Topic>, ErrorCode> {
-    let (view, authorizer) = (workers.broker.view(), workers.broker.authorizer());
-    let mut known = workers.coordinators.share_topics(&asked.group_id)?.topics;
+fn empty_rows(components: &Components, context: &RequestContext, asked: &AskedGroup) -> Result<Vec<Topic>, ErrorCode> {
+    let (view, authorizer) = (components.broker.view(), components.broker.authorizer());
+    let mut known = components.coordinators.share_topics(&asked.group_id)?.topics;
     known.retain(|(id, name, indexes)| {
         view.name(*id).is_some()
             && !indexes.is_empty()
@@ -180,14 +181,14 @@ fn empty_rows(workers: &Workers, context: &RequestContext, asked: &AskedGroup) -
     Ok(topics.collect())
 }
 
-async fn fill(workers: &Arc<Workers>, group_id: &Text, topic: &mut Topic) {
-    let (id, name, view) = (topic.topic_id, &topic.topic_name, workers.broker.view());
+async fn fill(components: &Arc<Components>, group_id: &Text, topic: &mut Topic) {
+    let (id, name, view) = (topic.topic_id, &topic.topic_name, components.broker.view());
     let rows = Vec::from_iter(topic.partitions.iter_mut().filter(|it| it.error_code == 0));
     let requests = Vec::from_iter(
         rows.iter()
             .map(|it| ((group_id.clone(), (id, it.partition_index)), StateRequest::Summary)),
     );
-    let outcomes = workers.coordinators.share_states(&requests).await;
+    let outcomes = components.coordinators.share_states(&requests).await;
     let mut by_leader = BTreeMap::<_, Vec<(&mut Row, StoredState)>>::new();
     for (row, outcome) in rows.into_iter().zip(outcomes) {
         let leader =
@@ -208,9 +209,9 @@ async fn fill(workers: &Arc<Workers>, group_id: &Text, topic: &mut Topic) {
     for (leader, rows) in by_leader {
         let indexes = Vec::from_iter(rows.iter().map(|it| it.0.partition_index));
         let (starts, ends, in_flight) = tokio::join!(
-            list_offsets(workers, leader, name, &indexes, EARLIEST),
-            list_offsets(workers, leader, name, &indexes, LATEST),
-            in_flight(workers, leader, group_id, id, &indexes),
+            list_offsets(components, leader, name, &indexes, EARLIEST),
+            list_offsets(components, leader, name, &indexes, LATEST),
+            in_flight(components, leader, group_id, id, &indexes),
         );
         for (row, state) in rows {
             let in_flight = in_flight.get(&(id, row.partition_index));
@@ -230,7 +231,7 @@ async fn fill(workers: &Arc<Workers>, group_id: &Text, topic: &mut Topic) {
 }
 
 async fn list_offsets(
-    workers: &Arc<Workers>,
+    components: &Arc<Components>,
     leader: BrokerId,
     name: &Text,
     indexes: &[i32],
@@ -254,7 +255,8 @@ async fn list_offsets(
         topics,
         ..Default::default()
     };
-    let Some(Response::ListOffsets(response)) = workers.ask(leader, request.into(), LEADER_WAIT_MAX).await else {
+    let Some(Response::ListOffsets(response)) = components.clone().ask(leader, request.into(), LEADER_WAIT_MAX).await
+    else {
         return BTreeMap::new();
     };
     let rows = response.topics.iter().flat_map(|it| &it.partitions);
@@ -265,7 +267,7 @@ async fn list_offsets(
 
 /// A request that acknowledges nothing returns the counts.
 async fn in_flight(
-    workers: &Arc<Workers>,
+    components: &Arc<Components>,
     leader: BrokerId,
     group_id: &Text,
     topic_id: Uuid,
@@ -290,7 +292,9 @@ async fn in_flight(
         ..Default::default()
     };
     request.unknown_tagged_fields.push(SESSIONLESS_TAG, Bytes::new());
-    let Some(Response::ShareAcknowledge(response)) = workers.ask(leader, request.into(), LEADER_WAIT_MAX).await else {
+    let Some(Response::ShareAcknowledge(response)) =
+        components.clone().ask(leader, request.into(), LEADER_WAIT_MAX).await
+    else {
         return BTreeMap::new();
     };
     let rows = response.responses.iter().flat_map(|it| &it.partitions);

@@ -14,10 +14,10 @@ use protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnReques
 use protocol::{ApiKey, Request, Response, Text};
 use regex_lite::{Regex, RegexBuilder};
 
+use crate::components::Components;
 use crate::coordinators::Extras;
 use crate::internal_topics::{OFFSETS_TOPIC, is_internal};
 use crate::topic_creation::create_coordinator_topic;
-use crate::workers::Workers;
 
 pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 5] = [
     (ApiKey::AddPartitionsToTxn, 0..=5),
@@ -32,10 +32,10 @@ const LAST_FOR_PRODUCERS: i16 = 3;
 const PATTERN_BYTES_MAX: usize = 64 * 1024;
 
 /// Also handles InitProducerId with a transactional id.
-pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, request: Request) -> Answer {
-    let (broker, version) = (&workers.broker, context.api_version);
+pub(crate) async fn handle(components: &Arc<Components>, context: &RequestContext, request: Request) -> Answer {
+    let (broker, version) = (&components.broker, context.api_version);
     let pattern = match &request {
-        Request::AddOffsetsToTxn(request) => return add_offsets(workers, context, request).await,
+        Request::AddOffsetsToTxn(request) => return add_offsets(components, context, request).await,
         Request::AddPartitionsToTxn(it) if it.v3_and_below_topics.iter().any(|it| is_internal(&it.name)) => {
             let code = |topic: &Text, _| match is_internal(topic) {
                 true => ErrorCode::TopicAuthorizationFailed,
@@ -49,10 +49,10 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
     let Ok(pattern) = pattern.map(whole_match).transpose() else {
         return Answer::now(refusal(&request, version, ErrorCode::InvalidRegularExpression));
     };
-    let shards = &workers.coordinators.transactions;
+    let shards = &components.coordinators.transactions;
     let mut response = shards.call(context, &request, Extras::default()).await;
     if has_code(&response, NEEDS_PRODUCER_ID) {
-        response = match workers.new_producer_id().await {
+        response = match components.new_producer_id().await {
             Ok(id) => {
                 let (new_producer_id, guard) = (Some(id), None);
                 shards.call(context, &request, Extras { new_producer_id, guard }).await
@@ -75,10 +75,10 @@ pub(crate) async fn handle(workers: &Arc<Workers>, context: &RequestContext, req
 }
 
 /// Adds the group's partition of the offsets topic.
-async fn add_offsets(workers: &Workers, context: &RequestContext, request: &AddOffsetsToTxnRequest) -> Answer {
-    create_coordinator_topic(&workers.broker, OFFSETS_TOPIC).await;
+async fn add_offsets(components: &Components, context: &RequestContext, request: &AddOffsetsToTxnRequest) -> Answer {
+    create_coordinator_topic(&components.broker, OFFSETS_TOPIC).await;
     let mut error_code = ErrorCode::CoordinatorLoadInProgress.code();
-    if let Some(partitions) = workers.broker.view().partition_count(OFFSETS_TOPIC) {
+    if let Some(partitions) = components.broker.view().partition_count(OFFSETS_TOPIC) {
         let addition = Request::from(AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: request.transactional_id.clone(),
             v3_and_below_producer_id: request.producer_id,
@@ -94,7 +94,7 @@ async fn add_offsets(workers: &Workers, context: &RequestContext, request: &AddO
             api_version: context.api_version.min(LAST_FOR_PRODUCERS),
             ..context.clone()
         };
-        let shards = &workers.coordinators.transactions;
+        let shards = &components.coordinators.transactions;
         if let Response::AddPartitionsToTxn(added) = shards.call(&context, &addition, Extras::default()).await {
             let topics = added.results_by_topic_v3_and_below.iter();
             let result = topics.flat_map(|it| &it.results_by_partition).next();

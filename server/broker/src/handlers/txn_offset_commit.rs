@@ -15,22 +15,22 @@ use protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequest;
 use protocol::{Request, Response};
 use replication::VerificationGuard;
 
+use crate::components::Components;
 use crate::coordinators::{Extras, Joining};
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::partitions::TopicKey;
-use crate::workers::Workers;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=6;
 const FIRST_WITH_ABORTABLE_ERROR: i16 = 4;
 const FIRST_THAT_ADDS: i16 = 5;
 
 pub(crate) async fn handle(
-    workers: &Arc<Workers>,
+    components: &Arc<Components>,
     context: &RequestContext,
     request: TxnOffsetCommitRequest,
 ) -> Answer {
     let version = context.api_version;
-    let verified = verify(workers, &request, version).await;
+    let verified = verify(components, &request, version).await;
     let request = Request::from(request);
     let response = match verified {
         Ok(guard) => {
@@ -38,7 +38,7 @@ pub(crate) async fn handle(
                 guard,
                 ..Extras::default()
             };
-            workers.coordinators.groups.call(context, &request, extras).await
+            components.coordinators.groups.call(context, &request, extras).await
         }
         Err(code) => refusal(&request, version, code),
     };
@@ -52,11 +52,11 @@ pub(crate) async fn handle(
 }
 
 async fn verify(
-    workers: &Workers,
+    components: &Components,
     request: &TxnOffsetCommitRequest,
     version: i16,
 ) -> Result<Option<VerificationGuard>, ErrorCode> {
-    let broker = &workers.broker;
+    let broker = &components.broker;
     let producer = Producer::from_wire(request.producer_id, request.producer_epoch);
     let producer = producer.ok_or(ErrorCode::InvalidProducerIdMapping)?;
     let view = broker.view();
@@ -97,7 +97,7 @@ async fn verify(
         partitions: [(OFFSETS_TOPIC.into(), index)].into(),
         adds: version >= FIRST_THAT_ADDS,
     };
-    match workers.coordinators.verify(&joining).await.of(OFFSETS_TOPIC, index) {
+    match components.coordinators.verify(&joining).await.of(OFFSETS_TOPIC, index) {
         Ok(()) => Ok(Some(guard)),
         // The group's coordinator is the right one, so the client need not look for another.
         Err(code) if code.is_retriable() => Err(ErrorCode::CoordinatorLoadInProgress),

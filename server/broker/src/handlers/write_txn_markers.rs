@@ -6,11 +6,11 @@ use std::ops::RangeInclusive;
 use network::Answer;
 use protocol::messages::write_txn_markers_request::WriteTxnMarkersRequest;
 
-use crate::workers::Workers;
+use crate::components::Components;
 
 pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=2;
 
-pub(crate) fn handle(workers: &Workers, request: WriteTxnMarkersRequest) -> Answer {
-    let committed = workers.coordinators.markers.write(request);
+pub(crate) fn handle(components: &Components, request: WriteTxnMarkersRequest) -> Answer {
+    let committed = components.coordinators.markers.write(request);
     Answer::Later(Box::pin(async { Answer::now(committed.await) }))
 }

@@ -10,10 +10,10 @@ use replication::Replica;
 use storage::{LogOptions, PartitionLog};
 use tracing::{error, warn};
 
+use crate::components::Components;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, LogDisk, Partition, Placement};
 use crate::settings::{jitter, log_options};
-use crate::workers::Workers;
 
 /// The maximum number of recovery threads per directory, regardless of the configuration.
 const RECOVERY_THREADS_MAX: usize = 64;
@@ -45,14 +45,14 @@ impl Assigned<'_> {
 
 /// Opens the logs in parallel, because each may have gigabytes to recover after a crash. Returns idle replicas, in order.
 pub(super) fn open(
-    workers: &Workers,
+    components: &Components,
     image: &Image,
     assigned: &[Assigned<'_>],
 ) -> Vec<Result<Arc<Partition>, LogDirectoriesError>> {
-    let broker = &workers.broker;
+    let broker = &components.broker;
     let threads = broker.settings().log.recovery_threads.min(RECOVERY_THREADS_MAX) * broker.directories().count();
     let logs = in_parallel(assigned.iter().collect(), threads, |assigned| {
-        open_log(workers, image, assigned)
+        open_log(components, image, assigned)
     });
     // Recovery needs CPU, but a sync only waits for the disk, which handles many in parallel.
     let unsynced = logs.iter().flatten().filter(|log| !log.is_synced()).count();
@@ -74,11 +74,11 @@ pub(super) fn open(
 }
 
 fn open_log(
-    workers: &Workers,
+    components: &Components,
     image: &Image,
     assigned: &Assigned<'_>,
 ) -> Result<PartitionLog<LogDisk>, LogDirectoriesError> {
-    let (broker, topic, name) = (&workers.broker, assigned.topic, assigned.name());
+    let (broker, topic, name) = (&components.broker, assigned.topic, assigned.name());
     let (directories, options, now) = (broker.directories(), assigned.log_options(broker), broker.clock().now());
     let log = match directories.open_settled(&name, topic.id, &options, now)? {
         Some(log) => log,
@@ -88,7 +88,7 @@ fn open_log(
             // would truncate to match it.
             let recorded = assigned.partition.directory_of(broker.id());
             if assigned.partition.replicas.len() > 1 && directories.has_lost(&name, topic.id, recorded)? {
-                workers.assignments.add(topic.id, assigned.index, LOST_DIRECTORY);
+                components.assignments.add(topic.id, assigned.index, LOST_DIRECTORY);
                 return Err(LogDirectoriesError::Deleted);
             }
             let placement = placement(broker, assigned.partition);
@@ -100,7 +100,7 @@ fn open_log(
         log.producers().active().map(|producer| producer.id).max(),
         &assigned.partition.replicas[..],
     ) {
-        workers.producer_ids.note_used(last);
+        components.producer_ids.note_used(last);
     }
     Ok(log)
 }
@@ -127,17 +127,17 @@ fn placement(broker: &Broker, partition: &PartitionImage) -> Placement {
 
 /// Locates the log of a leaderless local partition. Its directory may be offline, or the log may be in another
 /// directory.
-pub(super) fn look_for_leaderless(workers: &Workers, image: &Image, leaderless: &Assigned<'_>) {
-    let (broker, topic, index) = (&workers.broker, leaderless.topic, leaderless.index);
+pub(super) fn look_for_leaderless(components: &Components, image: &Image, leaderless: &Assigned<'_>) {
+    let (broker, topic, index) = (&components.broker, leaderless.topic, leaderless.index);
     let assigned = leaderless.partition.directory_of(broker.id());
     if !broker.directories().has_only(assigned) {
         match broker.directories().directory_of(&leaderless.name(), topic.id) {
-            Ok(Some(found)) if found != assigned => workers.assignments.add(topic.id, index, found),
+            Ok(Some(found)) if found != assigned => components.assignments.add(topic.id, index, found),
             Ok(Some(_)) => {}
             Ok(None) if may_restart_empty(broker, image, leaderless) => {
                 warn!(topic = %topic.name, partition = %index, "the only replica is lost; the partition starts again empty");
                 if let Some(directory) = broker.directories().ids().first() {
-                    workers.assignments.add(topic.id, index, *directory);
+                    components.assignments.add(topic.id, index, *directory);
                 }
             }
             Ok(None) => warn!(

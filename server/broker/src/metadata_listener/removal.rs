@@ -5,17 +5,17 @@ use model::PartitionIndex;
 use model::causes::describe;
 use tracing::{error, warn};
 
-use crate::workers::Workers;
+use crate::components::Components;
 
 /// Stops and deletes this broker's replicas of `topic`, which is from the previous image, where `goes` holds.
-pub(super) fn remove_replicas(workers: &Workers, topic: &TopicImage, goes: impl Fn(PartitionIndex) -> bool) {
-    let broker = &workers.broker;
+pub(super) fn remove_replicas(components: &Components, topic: &TopicImage, goes: impl Fn(PartitionIndex) -> bool) {
+    let broker = &components.broker;
     let mut names = Vec::new();
     for (index, partition) in &topic.partitions {
         if !partition.replicas.contains(&broker.id()) || !goes(*index) {
             continue;
         }
-        workers.coordinators.stop(&topic.name, *index);
+        components.coordinators.stop(&topic.name, *index);
         if let Some(running) = broker.partitions().remove(topic.id, *index) {
             running.delete();
         }
@@ -24,7 +24,7 @@ pub(super) fn remove_replicas(workers: &Workers, topic: &TopicImage, goes: impl 
     if names.is_empty() {
         return;
     }
-    workers
+    components
         .fetchers
         .follow(names.iter().map(|name| ((topic.id, name.partition), None)));
     if let Err(error) = broker.directories().forget(&names, topic.id) {

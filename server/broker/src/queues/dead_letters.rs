@@ -15,9 +15,9 @@ use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, 
 use storage::Wait;
 use tokio::time::sleep;
 
+use super::QueueParts;
 use super::queue::{Duty, Queue};
 use crate::topic_creation::create_dead_letter_topic;
-use crate::workers::Workers;
 
 const LETTERS_PER_BATCH_MAX: usize = 1000;
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -34,7 +34,7 @@ struct Destination {
     bytes_max: usize,
 }
 
-pub(super) async fn keep_writing(workers: &Arc<Workers>, queue: &Arc<Queue>) -> Infallible {
+pub(super) async fn keep_writing(parts: &QueueParts, queue: &Arc<Queue>) -> Infallible {
     let mut saves = queue.saved.subscribe();
     loop {
         let due = queue
@@ -44,9 +44,9 @@ pub(super) async fn keep_writing(workers: &Arc<Workers>, queue: &Arc<Queue>) -> 
             saves.changed().await.expect("the queue has the sender");
             continue;
         }
-        let options = workers.broker.group_options(&queue.key.0);
+        let options = parts.broker.group_options(&queue.key.0);
         let written = match &options.dead_letter_topic {
-            Some(topic) => Box::pin(write(workers, queue, topic, options.copies_dead_letters, due))
+            Some(topic) => Box::pin(write(parts, queue, topic, options.copies_dead_letters, due))
                 .await
                 .map_err(|reason| format!("cannot write dead letters to topic {topic}: {reason}")),
             None => Ok(due),
@@ -61,13 +61,14 @@ pub(super) async fn keep_writing(workers: &Arc<Workers>, queue: &Arc<Queue>) -> 
 
 /// Writes one batch. Returns the letters that are done.
 async fn write(
-    workers: &Arc<Workers>,
+    parts: &QueueParts,
     queue: &Arc<Queue>,
     topic: &str,
     copies: bool,
     due: Vec<DeadLetters>,
 ) -> Result<Vec<DeadLetters>, String> {
-    let (to, queue) = (destination(workers, queue, topic).await?, queue.clone());
+    let to = destination(parts, queue, topic).await?;
+    let queue = queue.clone();
     let built = tokio::task::spawn_blocking(move || build(&queue, &due, copies, to.bytes_max)).await;
     let (records, done) = built.map_err(|error| error.to_string())??;
     let partition_data = vec![PartitionProduceData {
@@ -86,7 +87,12 @@ async fn write(
         }],
         ..Default::default()
     };
-    let Some(Response::Produce(response)) = workers.ask(to.leader, request.into(), WRITE_WAIT_MAX).await else {
+    let Some(Response::Produce(response)) = parts
+        .brokers
+        .clone()
+        .ask(to.leader, request.into(), WRITE_WAIT_MAX)
+        .await
+    else {
         return Err(format!("broker {} does not respond", to.leader));
     };
     // A validator's message could quote the record, and health shows this text to callers who may not read it.
@@ -105,8 +111,10 @@ async fn write(
     }
 }
 
-async fn destination(workers: &Workers, queue: &Queue, name: &str) -> Result<Destination, String> {
-    let (broker, settings, image) = (&workers.broker, workers.broker.settings(), workers.broker.view().image);
+async fn destination(parts: &QueueParts, queue: &Queue, name: &str) -> Result<Destination, String> {
+    let broker = &parts.broker;
+    let settings = broker.settings();
+    let image = broker.view().image;
     let prefix = &settings.share_groups.dead_letter_prefix;
     if !name.starts_with(prefix) || name.starts_with("__") {
         return Err(format!(

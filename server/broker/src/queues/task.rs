@@ -12,10 +12,9 @@ use protocol::share::InFlight;
 use tokio::time::{sleep, timeout};
 
 use super::queue::{Duty, Queue, limits};
-use super::{dead_letters, lock};
+use super::{QueueParts, dead_letters, lock};
 use crate::internal_topics::SHARE_TOPIC;
 use crate::partitions::Isolation;
-use crate::workers::Workers;
 
 /// No lock is shorter, so a new one need not wake the task.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,13 +23,13 @@ const IDLE_MAX: Duration = Duration::from_secs(300);
 const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) async fn run(workers: Arc<Workers>, queue: Arc<Queue>, reset: OffsetReset) {
+pub(super) async fn run(parts: QueueParts, queue: Arc<Queue>, reset: OffsetReset) {
     let Err(ending) = tokio::select! {
-        ended = keep(&workers, &queue, reset) => ended,
-        never = dead_letters::keep_writing(&workers, &queue) => Ok(never),
+        ended = keep(&parts, &queue, reset) => ended,
+        never = dead_letters::keep_writing(&parts, &queue) => Ok(never),
     };
     let _before = queue.saved.send_replace(Err(ending));
-    let mut open = lock(&workers.queues.open);
+    let mut open = lock(&parts.queues.open);
     if open.get(&queue.key).is_some_and(|it| Arc::ptr_eq(it, &queue)) {
         open.remove(&queue.key);
     }
@@ -41,15 +40,15 @@ pub(super) async fn run(workers: Arc<Workers>, queue: Arc<Queue>, reset: OffsetR
 }
 
 /// Fails with FENCED_STATE_EPOCH if the queue should simply be opened again.
-async fn keep(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<Infallible, ErrorCode> {
+async fn keep(parts: &QueueParts, queue: &Queue, reset: OffsetReset) -> Result<Infallible, ErrorCode> {
     const REOPEN: ErrorCode = ErrorCode::FencedStateEpoch;
     let mut loaded_at = Some(queue.clock.monotonic());
-    load(workers, queue, reset).await?;
+    load(parts, queue, reset).await?;
     loop {
         let now = queue.clock.monotonic();
         let step = queue.change(|share| {
             if share.next_expiry().is_some_and(|it| it <= now) {
-                share.limits = limits(&workers.broker.group_options(&queue.key.0));
+                share.limits = limits(&parts.broker.group_options(&queue.key.0));
                 share.release(|_, until| until <= now);
             }
             (
@@ -67,7 +66,7 @@ async fn keep(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<In
         let is_old = !is_settled && confirmed_at.is_none_or(|it| now.since(it) > CONFIRMATION_INTERVAL);
         let mut confirmed = loaded_at.take();
         if confirmed_at < Some(doubted_at) || is_old {
-            let summary = ask(workers, queue, StateRequest::Summary).await?;
+            let summary = ask(parts, queue, StateRequest::Summary).await?;
             queue
                 .change(|it| it.continues(&summary))
                 .filter(|it| *it)
@@ -76,7 +75,7 @@ async fn keep(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<In
         }
         if let Some((version, update)) = unsaved {
             let start = update.start;
-            ask(workers, queue, StateRequest::Write(update)).await?;
+            ask(parts, queue, StateRequest::Write(update)).await?;
             queue.change(|it| it.saved(version, start));
             let _before = queue.saved.send_replace(Ok(version));
         } else if is_settled && now.since(used_at) > IDLE_MAX {
@@ -92,15 +91,15 @@ async fn keep(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<In
     }
 }
 
-async fn load(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<(), ErrorCode> {
+async fn load(parts: &QueueParts, queue: &Queue, reset: OffsetReset) -> Result<(), ErrorCode> {
     // `latest` means the time of the first fetch, however long the coordinator takes.
     let (ends, leader_epoch) = (queue.partition.ends(), queue.leader_epoch.get());
-    workers
+    parts
         .broker
         .view()
         .partition_count(SHARE_TOPIC)
         .ok_or(ErrorCode::InvalidRequest)?;
-    let stored = ask(workers, queue, StateRequest::Read { leader_epoch }).await?;
+    let stored = ask(parts, queue, StateRequest::Read { leader_epoch }).await?;
     let first = match reset {
         OffsetReset::Ago(age) if stored.start == NO_START => {
             let millis = queue
@@ -121,7 +120,7 @@ async fn load(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<()
         OffsetReset::Earliest => ends.log_start_offset,
         _ => ends.high_watermark,
     };
-    let limits = limits(&workers.broker.group_options(&queue.key.0));
+    let limits = limits(&parts.broker.group_options(&queue.key.0));
     lock(&queue.state).share = Some(SharePartition::load(&stored, leader_epoch, first.get(), limits));
     // The previous leader may have left dead letters.
     queue.saved.send_modify(|_| {});
@@ -129,9 +128,9 @@ async fn load(workers: &Workers, queue: &Queue, reset: OffsetReset) -> Result<()
 }
 
 /// Repeats the request until the coordinator answers, for as long as this broker leads the partition.
-async fn ask(workers: &Workers, queue: &Queue, request: StateRequest) -> Result<StoredState, ErrorCode> {
+async fn ask(parts: &QueueParts, queue: &Queue, request: StateRequest) -> Result<StoredState, ErrorCode> {
     while queue.is_current() {
-        match workers.coordinators.share_state(&queue.key, &request).await {
+        match parts.coordinators.share_state(&queue.key, &request).await {
             Err(ErrorCode::FencedLeaderEpoch) => break,
             outcome @ (Ok(_) | Err(ErrorCode::FencedStateEpoch | ErrorCode::InvalidRequest)) => {
                 queue.note_trouble(Duty::Storing, None);

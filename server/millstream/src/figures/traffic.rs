@@ -1,6 +1,6 @@
 //! The metrics of Kafka requests and of topics.
 
-use broker::Workers;
+use broker::Components;
 use gateway::{Figure, OTHER};
 use network::ListenerMetrics;
 use network::metrics::{ApiCounts, BUCKETS_MICROS, Traffic};
@@ -75,7 +75,7 @@ fn of_client(traffic: Traffic) -> [Figure; 3] {
     ]
 }
 
-pub(super) fn of_topics(broker: &Workers) -> impl Iterator<Item = Figure> {
+pub(super) fn of_topics(broker: &Components) -> impl Iterator<Item = Figure> {
     broker.topic_figures().into_iter().flat_map(|(name, topic)| {
         let figures = [
             Figure::counter(

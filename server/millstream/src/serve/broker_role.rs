@@ -105,7 +105,7 @@ impl BrokerRole {
         let allowed_hosts = allowed_hosts(&settings, &prepared.advertised);
         let protection = prepared.config.protection;
         let access_log = settings.http_access_log;
-        let broker_dispatch = BrokerDispatch::new(broker.workers().clone(), telemetry::report());
+        let broker_dispatch = BrokerDispatch::new(broker.components().clone(), telemetry::report());
         let broker_dispatch = broker_dispatch.with_loggers(&telemetry::LEVELS);
         let broker_dispatch = Arc::new(broker_dispatch.with_listeners(protection.clone()));
         let listener = settings.listeners.inter_broker_name.as_str().into();
@@ -148,10 +148,12 @@ impl BrokerRole {
             found
         };
         broker
-            .workers()
+            .components()
             .attach_plugins(processors.plugins().write_rules(), faults);
-        broker.workers().attach_registry(processors.plugins().registry.clone());
-        let of_node = figures::of(broker.workers(), quorum, http.kafka.clone());
+        broker
+            .components()
+            .attach_registry(processors.plugins().registry.clone());
+        let of_node = figures::of(broker.components(), quorum, http.kafka.clone());
         let audit = prepared
             .authorizer
             .audit()
@@ -167,7 +169,7 @@ impl BrokerRole {
                     .chain(figures::quotas(&limited))
                     .collect()
             }),
-            compaction: figures::compaction(broker.workers()),
+            compaction: figures::compaction(broker.components()),
             build: http::build(),
             readiness: http.readiness.subscribe(),
             limits: http::limits(&settings),

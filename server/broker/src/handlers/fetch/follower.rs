@@ -11,16 +11,16 @@ use replication::{Fetched, FollowerIdentity, SessionRead};
 use storage::Wait;
 use tokio::time::{Instant, timeout_at};
 
+use crate::components::Components;
 use crate::follower_sessions::FollowerSession;
 use crate::partitions::{FollowerFetch, TopicKey, Watcher};
-use crate::workers::Workers;
 
 /// The maximum wait, whatever the request asks for. A follower that has gone leaves its request behind.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A request in progress.
 struct Reading {
-    workers: Arc<Workers>,
+    components: Arc<Components>,
     session: FollowerSession,
     follower: FollowerIdentity,
     bytes_max: usize,
@@ -28,16 +28,16 @@ struct Reading {
 }
 
 pub(super) async fn handle(
-    workers: &Arc<Workers>,
+    components: &Arc<Components>,
     follower: FollowerIdentity,
     request: &FetchRequest,
 ) -> Result<FetchResponse, ErrorCode> {
-    let (settings, clock) = (workers.broker.settings(), workers.broker.clock());
-    let mut session = workers.sessions.take(follower.id, request)?;
+    let (settings, clock) = (components.broker.settings(), components.broker.clock());
+    let mut session = components.sessions.take(follower.id, request)?;
     session.session.on_request(request, clock.monotonic())?;
     let asked = usize::try_from(request.max_bytes).unwrap_or(0);
     let mut reading = Reading {
-        workers: workers.clone(),
+        components: components.clone(),
         session,
         follower,
         bytes_max: asked.min(settings.fetch.response_bytes_max as usize),
@@ -61,10 +61,13 @@ pub(super) async fn handle(
         let _ = timeout_at(deadline, reading.session.changed.added()).await;
     }
     let response = reading.session.session.respond();
-    workers.sessions.put(follower.id, reading.session, clock.monotonic());
+    components.sessions.put(follower.id, reading.session, clock.monotonic());
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let bytes: usize = partitions.filter_map(|it| Some(it.records.as_ref()?.len())).sum();
-    workers.sessions.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    components
+        .sessions
+        .sent_bytes
+        .fetch_add(bytes as u64, Ordering::Relaxed);
     Ok(response)
 }
 
@@ -79,15 +82,15 @@ impl Reading {
                 changed: Arc::downgrade(changed),
                 serves_consumers: self.serves_consumers,
             },
-            now: self.workers.broker.clock().monotonic(),
+            now: self.components.broker.clock().monotonic(),
             wait,
         };
-        session.read(self.bytes_max, |read| read_partition(&self.workers, &fetch, &read))
+        session.read(self.bytes_max, |read| read_partition(&self.components, &fetch, &read))
     }
 }
 
-fn read_partition(workers: &Workers, fetch: &FollowerFetch, read: &SessionRead) -> Option<(Fetched, bool)> {
-    let (broker, throttle) = (&workers.broker, &workers.sessions.throttle);
+fn read_partition(components: &Components, fetch: &FollowerFetch, read: &SessionRead) -> Option<(Fetched, bool)> {
+    let (broker, throttle) = (&components.broker, &components.sessions.throttle);
     let partition = match broker.replica(TopicKey::Id(read.key.0), read.key.1.get()) {
         Ok(partition) => partition,
         Err(refusal) => return Some((Fetched::Refused(refusal.code), false)),

@@ -9,18 +9,18 @@ use protocol::messages::fetch_response::FetchResponse;
 use tokio::time::Instant;
 
 use super::{CONSUMER_REPLICA_ID, Fetch, deadline_of, look};
+use crate::components::Components;
 use crate::consumer_sessions::ConsumerSession;
 use crate::leader_hints;
 use crate::partitions::{FetchWait, Isolation};
-use crate::workers::Workers;
 
 pub(super) async fn handle(
-    workers: &Workers,
+    components: &Components,
     context: &RequestContext,
     mut session: ConsumerSession,
     request: FetchRequest,
 ) -> Result<Answer, ErrorCode> {
-    let (broker, deadline) = (&workers.broker, deadline_of(&request));
+    let (broker, deadline) = (&components.broker, deadline_of(&request));
     let (fetch, mut found) = loop {
         // Without a lease, the broker may have been replaced as a leader, and no partition would notice.
         let topics = session.due(!broker.has_lease(), broker.clock().monotonic());
@@ -67,7 +67,7 @@ pub(super) async fn handle(
         });
         !topic.partitions.is_empty()
     });
-    found.response.session_id = workers.consumer_sessions.put(context.connection, session);
+    found.response.session_id = components.consumer_sessions.put(context.connection, session);
     Ok(found.memory.answer(found.response))
 }
 

@@ -84,7 +84,7 @@ async fn each_response_reports_the_batches_of_its_request() {
         request(1, &["a"]),
     ];
     let mut found = Vec::new();
-    for answer in handle(&Workers::new(broker.clone()), requests).await {
+    for answer in handle(&Components::new(broker.clone()), requests).await {
         found.push(outcomes(answer).await);
     }
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
@@ -124,13 +124,13 @@ async fn min_insync_replicas_is_capped_by_the_replica_count_only() {
         if in_sync > 1 {
             request.1.timeout_ms = 0;
         }
-        let answer = handle(&Workers::new(broker.clone()), vec![request]).await.remove(0);
+        let answer = handle(&Components::new(broker.clone()), vec![request]).await.remove(0);
         assert_eq!(outcomes(answer).await[0].1, expected.code());
     }
 }
 
 /// Sends batches of one idempotent producer to topic `a` together. Returns the offset or error of each.
-async fn send(workers: &Arc<Workers>, acks: i16, sequences: &[i32]) -> Vec<Result<i64, ErrorCode>> {
+async fn send(components: &Arc<Components>, acks: i16, sequences: &[i32]) -> Vec<Result<i64, ErrorCode>> {
     let requests = sequences.iter().map(|sequence| {
         let producer = BatchProducer {
             id: model::ProducerId::new(7),
@@ -140,7 +140,7 @@ async fn send(workers: &Arc<Workers>, acks: i16, sequences: &[i32]) -> Vec<Resul
         request_from(Some(producer), acks, &["a"])
     });
     let mut found = Vec::new();
-    for answer in handle(workers, requests.collect()).await {
+    for answer in handle(components, requests.collect()).await {
         found.push(match outcomes(answer).await.remove(0) {
             (_, 0, offset) => Ok(offset),
             (_, code, _) => Err(ErrorCode::from_code(code).unwrap()),
@@ -154,45 +154,48 @@ const HELD_BACK: Result<i64, ErrorCode> = Err(ErrorCode::LeaderNotAvailable);
 #[tokio::test]
 async fn no_batch_overtakes_one_that_was_refused_before_the_topic_was_known() {
     let temporary = tempfile::tempdir().unwrap();
-    let workers = Workers::new(broker(temporary.path()));
-    assert_eq!(send(&workers, 1, &[0]).await, [Err(ErrorCode::UnknownTopicOrPartition)]);
-    lead(&workers.broker, "a", LogOptions::default(), |_| {});
-    handle(&workers, vec![request(1, &["a"])]).await;
-    assert_eq!(send(&workers, 1, &[1, 2, 1]).await, [HELD_BACK; 3]);
-    assert_eq!(send(&workers, 1, &[0, 1, 2]).await, [Ok(1), Ok(2), Ok(3)]);
+    let components = Components::new(broker(temporary.path()));
+    assert_eq!(
+        send(&components, 1, &[0]).await,
+        [Err(ErrorCode::UnknownTopicOrPartition)]
+    );
+    lead(&components.broker, "a", LogOptions::default(), |_| {});
+    handle(&components, vec![request(1, &["a"])]).await;
+    assert_eq!(send(&components, 1, &[1, 2, 1]).await, [HELD_BACK; 3]);
+    assert_eq!(send(&components, 1, &[0, 1, 2]).await, [Ok(1), Ok(2), Ok(3)]);
 }
 
 #[tokio::test]
 async fn no_batch_overtakes_a_refused_one_when_the_producer_expires_in_between() {
     let temporary = tempfile::tempdir().unwrap();
-    let workers = Workers::new(broker(temporary.path()));
-    let partition = lead(&workers.broker, "a", LogOptions::default(), |_| {});
+    let components = Components::new(broker(temporary.path()));
+    let partition = lead(&components.broker, "a", LogOptions::default(), |_| {});
     let require = |in_sync_min| {
         let mut state = (*partition.assignment()).clone();
         state.in_sync_min = in_sync_min;
-        partition.assign(state, workers.broker.clock().monotonic());
+        partition.assign(state, components.broker.clock().monotonic());
     };
-    let expire = || partition.with_replica(|it| it.log_mut().remove_expired_producers(workers.broker.clock().now()));
-    assert_eq!(send(&workers, ACKS_ALL, &[0]).await, [Ok(0)]);
+    let expire = || partition.with_replica(|it| it.log_mut().remove_expired_producers(components.broker.clock().now()));
+    assert_eq!(send(&components, ACKS_ALL, &[0]).await, [Ok(0)]);
     require(2);
     assert_eq!(
-        send(&workers, ACKS_ALL, &[1]).await,
+        send(&components, ACKS_ALL, &[1]).await,
         [Err(ErrorCode::NotEnoughReplicas)]
     );
     require(1);
     expire();
-    assert_eq!(send(&workers, ACKS_ALL, &[2, 1, 2]).await, [HELD_BACK, Ok(1), Ok(2)]);
+    assert_eq!(send(&components, ACKS_ALL, &[2, 1, 2]).await, [HELD_BACK, Ok(1), Ok(2)]);
     expire();
-    assert_eq!(send(&workers, ACKS_ALL, &[3]).await, [Ok(3)], "nothing was refused");
+    assert_eq!(send(&components, ACKS_ALL, &[3]).await, [Ok(3)], "nothing was refused");
 }
 
 #[tokio::test]
 async fn an_empty_log_takes_a_sequence_above_zero_only_as_the_first_of_a_retry() {
     for retried in [[0, 1, 2], [1, 2, 3]] {
         let temporary = tempfile::tempdir().unwrap();
-        let workers = Workers::new(broker(temporary.path()));
-        lead(&workers.broker, "a", LogOptions::default(), |_| {});
-        assert_eq!(send(&workers, 1, &[1, 2]).await, [HELD_BACK; 2]);
-        assert_eq!(send(&workers, 1, &retried).await, [Ok(0), Ok(1), Ok(2)]);
+        let components = Components::new(broker(temporary.path()));
+        lead(&components.broker, "a", LogOptions::default(), |_| {});
+        assert_eq!(send(&components, 1, &[1, 2]).await, [HELD_BACK; 2]);
+        assert_eq!(send(&components, 1, &retried).await, [Ok(0), Ok(1), Ok(2)]);
     }
 }

@@ -7,9 +7,9 @@ use protocol::Text;
 use replication::ProducerHistory;
 
 use super::{Accepted, Started, note_outcome};
+use crate::components::Components;
 use crate::coordinators::{Joining, Verdicts};
 use crate::errors::Refusal;
-use crate::workers::Workers;
 
 /// The first version in which an unverified batch fails with TRANSACTION_ABORTABLE (KIP-890).
 const FIRST_WITH_ABORTABLE_ERROR: i16 = 11;
@@ -19,7 +19,7 @@ const FIRST_THAT_ADDS: i16 = 12;
 /// Asks the coordinator about those of a request's batches that would open a transaction, and returns the batches that may
 /// be appended.
 pub(super) async fn verify(
-    workers: &Workers,
+    components: &Components,
     id: &Text,
     started: &mut Started,
     mut batches: Vec<Accepted>,
@@ -28,7 +28,7 @@ pub(super) async fn verify(
     let mut retain = |batches: &mut Vec<Accepted>, check: &mut dyn FnMut(&mut Accepted) -> Result<(), Refusal>| {
         batches.retain_mut(|accepted| {
             let checked = check(accepted).inspect_err(|refusal| {
-                note_outcome(workers, accepted.sequence, Some(refusal));
+                note_outcome(components, accepted.sequence, Some(refusal));
                 started.refuse(accepted.position, refusal);
             });
             checked.is_ok()
@@ -60,7 +60,7 @@ pub(super) async fn verify(
         Ok(())
     });
     if let Some(joining) = joining {
-        let verdicts = workers.coordinators.verify(&joining).await;
+        let verdicts = components.coordinators.verify(&joining).await;
         retain(&mut batches, &mut |accepted| judge(&verdicts, accepted, version));
     }
     batches

@@ -55,7 +55,7 @@ impl Exchange<'_> {
     }
 
     pub(super) async fn await_saves(&mut self, unsaved: Vec<Unsaved>) {
-        let deadline = Instant::now() + 2 * self.workers.broker.settings().share_groups.write_timeout;
+        let deadline = Instant::now() + 2 * self.components.broker.settings().share_groups.write_timeout;
         for (id, queue, version) in unsaved {
             if let Err(code) = timeout_at(deadline, queue.until_saved(version))
                 .await
@@ -79,7 +79,7 @@ impl Exchange<'_> {
         }
 
         let partition = self.partition(id)?;
-        let queue = self.workers.queues.find(self.group_id, &partition);
+        let queue = self.components.queues.find(self.group_id, &partition);
         if all.is_empty() {
             let log_start = partition.ends().log_start_offset.get();
             let counts = queue.map_or(Some(InFlight::default()), |it| it.change(|it| it.in_flight(log_start)));

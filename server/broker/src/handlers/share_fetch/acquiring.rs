@@ -45,7 +45,7 @@ impl Exchange<'_> {
         };
         let bytes = usize::try_from(request.max_bytes)
             .unwrap_or(0)
-            .min(self.workers.broker.settings().fetch.response_bytes_max as usize);
+            .min(self.components.broker.settings().fetch.response_bytes_max as usize);
         let mut progress = Progress {
             room: Room {
                 wanted,
@@ -59,7 +59,7 @@ impl Exchange<'_> {
         };
         let mut due = Vec::from_iter(partitions.keys().copied());
         // A client's requests can come in any rhythm, so simply counting them could always begin with the same partitions.
-        let turn = (self.workers.queues.turns.fetch_add(1, Ordering::Relaxed) as u64)
+        let turn = (self.components.queues.turns.fetch_add(1, Ordering::Relaxed) as u64)
             .wrapping_mul(0x9e37_79b9_7f4a_7c15)
             >> 32;
         due.rotate_left(turn as usize % partitions.len());

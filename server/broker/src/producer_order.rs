@@ -17,7 +17,7 @@ pub(crate) struct ProducerOrder(Mutex<RefusedBatches>);
 impl ProducerOrder {
     /// # Errors
     /// A retriable error if the batch may have overtaken an earlier one.
-    pub(super) fn check(&self, batch: BatchSequence, history: ProducerHistory, now: Monotonic) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, batch: BatchSequence, history: ProducerHistory, now: Monotonic) -> Result<(), Refusal> {
         match self.lock().admits(batch, history, now) {
             true => Ok(()),
             false => Err(Refusal::new(
@@ -28,7 +28,7 @@ impl ProducerOrder {
     }
 
     /// Records the outcome of a batch.
-    pub(super) fn note(&self, batch: BatchSequence, refusal: Option<&Refusal>, now: Monotonic) {
+    pub(crate) fn note(&self, batch: BatchSequence, refusal: Option<&Refusal>, now: Monotonic) {
         match refusal {
             None => self.lock().on_appended(batch),
             Some(refusal) if refusal.code.is_retriable() => self.lock().on_refused(batch, now),
@@ -42,7 +42,7 @@ impl ProducerOrder {
 }
 
 /// Returns `None` unless the batch is from an idempotent producer.
-pub(super) fn sequence_of(topic: &TopicProduceData, data: &PartitionProduceData) -> Option<BatchSequence> {
+pub(crate) fn sequence_of(topic: &TopicProduceData, data: &PartitionProduceData) -> Option<BatchSequence> {
     let header = BatchHeader::parse(data.records.as_deref()?).ok()?;
     BatchSequence::of(&header, || {
         let mut hasher = DefaultHasher::new();

@@ -6,23 +6,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use deployment::write_rules::WriteRules;
-use model::{BrokerId, ErrorCode, Fault, PartitionIndex, ProducerId, TopicName};
-use network::{Answer, Dispatch};
-use protocol::{Request, Response};
+use model::{ErrorCode, Fault, PartitionIndex, ProducerId, TopicName};
 
 use crate::assignments::Assignments;
 use crate::cleaner::{Cleaner, CleanerFigures};
 use crate::cleaning_state::CompactionProgress;
 use crate::consumer_sessions::ConsumerSessions;
 use crate::coordinators::Coordinators;
-use crate::dispatch::BrokerDispatch;
 use crate::follower_sessions::FollowerSessions;
-use crate::handlers::produce::ProducerOrder;
 use crate::mover::Mover;
 use crate::node::Broker;
 use crate::partitions::{DirectoryFigures, TopicFigures};
-use crate::peers::own_context;
 use crate::producer_ids::ProducerIds;
+use crate::producer_order::ProducerOrder;
 use crate::queues::ShareQueues;
 use crate::repairer::Repairer;
 use crate::replica_fetchers::ReplicaFetchers;
@@ -30,17 +26,17 @@ use crate::scrubber::{DamageFigures, Scrubber};
 use crate::validation::BatchValidator;
 use crate::validators::Validators;
 
-/// A broker with its workers.
-pub struct Workers {
+/// A broker with all its components. Handlers get it whole, and each component gets only what it uses.
+pub struct Components {
     pub(crate) broker: Arc<Broker>,
-    pub(crate) coordinators: Coordinators,
+    pub(crate) coordinators: Arc<Coordinators>,
     pub(crate) producer_ids: ProducerIds,
     pub(crate) producer_order: ProducerOrder,
     pub(crate) validator: BatchValidator,
     pub(crate) topic_validators: Validators,
     pub(crate) sessions: FollowerSessions,
     pub(crate) consumer_sessions: ConsumerSessions,
-    pub(crate) queues: ShareQueues,
+    pub(crate) queues: Arc<ShareQueues>,
     pub(crate) fetchers: ReplicaFetchers,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) cleaner: Arc<Cleaner>,
@@ -73,19 +69,19 @@ pub struct ReplicationFigures {
     pub repaired_segments: u64,
 }
 
-impl Workers {
+impl Components {
     /// Starts no thread or task.
     pub(crate) fn new(broker: Arc<Broker>) -> Arc<Self> {
         let assignments = Arc::<Assignments>::default();
-        Arc::new(Workers {
-            coordinators: Coordinators::new(broker.clone()),
+        Arc::new(Components {
+            coordinators: Arc::new(Coordinators::new(broker.clone())),
             producer_ids: ProducerIds::default(),
             producer_order: ProducerOrder::default(),
             validator: BatchValidator::default(),
             topic_validators: Validators::default(),
             sessions: FollowerSessions::default(),
             consumer_sessions: ConsumerSessions::default(),
-            queues: ShareQueues::default(),
+            queues: Arc::default(),
             fetchers: ReplicaFetchers::new(broker.clone()),
             cleaner: Cleaner::new(broker.clone()),
             scrubber: Scrubber::new(broker.clone()),
@@ -115,23 +111,6 @@ impl Workers {
         self.producer_ids
             .next(broker.controller(), broker.id().get(), broker.epoch())
             .await
-    }
-
-    /// Sends a request of this node to a broker, which may be this one. `None` if there is no response.
-    pub(crate) async fn ask(self: &Arc<Self>, broker: BrokerId, request: Request, wait: Duration) -> Option<Response> {
-        if broker != self.broker.id() {
-            return self.coordinators.share_peers.call(broker, request, wait).await.ok();
-        }
-        let node = Arc::new(BrokerDispatch::new(self.clone(), Arc::default()));
-        let mut answer = node.dispatch(own_context(&request), request).await;
-        while let Answer::Later(later) = answer {
-            answer = later.await;
-        }
-        if let Answer::Response(response, _) = answer {
-            Some(*response)
-        } else {
-            None
-        }
     }
 
     /// Stops everything that writes to the logs. Blocks until the threads have ended.
