@@ -21,7 +21,7 @@ use crate::modules::Modules;
 use crate::plugins::Plugins;
 use crate::reporter::Reporter;
 use crate::reports::Reports;
-use crate::tasks::{Stores, StoresSettings, Supervisor, TaskBoard, TaskParts};
+use crate::tasks::{Stores, StoresSettings, Supervisor, TaskBoard, TaskParts, launch};
 
 /// How long tasks may take to finish their step when the node stops.
 const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -124,7 +124,7 @@ impl Runtime {
             followers.spawn(store_new_topic_ids(plugins.clone()));
         }
 
-        let supervisor = Supervisor::start(TaskParts::new(&plugins, Arc::new(stores)));
+        let supervisor = Supervisor::start(TaskParts::new(&plugins, Arc::new(stores)), launch);
         Runtime {
             plugins,
             followers,

@@ -12,6 +12,13 @@
 //! - The commits of a step are executed in order, each with the results first and the changelog last. If a commit
 //!   fails, the task is discarded and restored. With `exactly_once`, its results are aborted: see `task_log`.
 //! - A plugin failure stops only its own task.
+//!
+//! If a plugin call traps, the task retries each half of the records until it isolates the bad one. After any other failure, it
+//! restarts from its local store and changelog. A task that has failed for good stays, and answers state queries from its
+//! changelog.
+//!
+//! In a pipeline, `stage` trims the repartition topic and makes a writer wait that is far ahead. `pace` keeps the writers on one
+//! node in step, so that readers need not fetch their records twice. `tables` holds the lookup tables.
 
 mod board;
 mod changelog;
@@ -24,9 +31,11 @@ mod fencing;
 mod inputs;
 mod key_schemas;
 mod landmarks;
+mod launch;
 mod local_store;
 mod on_worker;
 mod pace;
+mod parts;
 mod queries;
 mod quotas;
 mod restore;
@@ -47,5 +56,7 @@ pub(crate) use board::TaskBoard;
 pub(crate) use changelog::{check_kept, input_id};
 pub(crate) use ends::high_watermarks;
 pub(crate) use local_store::{Stores, StoresSettings};
-pub(crate) use supervisor::{Supervisor, TaskParts};
+pub(crate) use parts::TaskParts;
+pub(crate) use run::launch;
+pub(crate) use supervisor::Supervisor;
 pub(crate) use upstream::{await_results, processors_upstream};

@@ -98,7 +98,7 @@ impl Job {
         let client = &self.parts.client;
         let end = client.position(
             &self.parts.context,
-            &self.inputs[0],
+            &self.inputs.partitions[0],
             Start::Latest,
             Isolation::ReadUncommitted,
         );

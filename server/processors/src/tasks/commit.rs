@@ -110,7 +110,7 @@ impl Job {
         if let Some(topic) = &self.deployment.late_topic {
             self.deliver_letters(topic, late).await?;
         }
-        self.refused += refused.len() as u64;
+        self.outputs.refused += refused.len() as u64;
         self.log_refusals(&refusals);
         self.entry.note_skipped(&refusals);
         Ok(refused)
@@ -119,10 +119,12 @@ impl Job {
     /// Appends to the changelog as one batch, and commits the open transaction. Returns the changelog's new end offset.
     pub(super) async fn append(&mut self, commit: Commit) -> Result<Offset, Halt> {
         Box::pin(self.renew_landmarks()).await?;
-        let landmarks = self.landmarks;
+        let landmarks = self.inputs.landmarks;
 
         let count = i64::try_from(commit.record_count()).expect("a batch's records are bounded");
-        let (input, epochs, now) = (self.ids.input, self.input_epochs, client::clock::now());
+        let input = self.ids.input;
+        let epochs = self.inputs.epochs;
+        let now = client::clock::now();
         let is_large = commit.record_count() > INLINE_RECORDS_MAX;
         let transactional_epoch = self.deployment.is_exactly_once().then(|| self.epoch());
         let encode = move || changelog::batch(input, epochs, landmarks, transactional_epoch, now, &commit);
@@ -186,7 +188,7 @@ impl Job {
 
         let mut encoder = ResultEncoder { emit, last: None };
         let records: Vec<ProduceRecord> = results.iter().map(|result| encoder.record(result)).collect();
-        let has_schema = results[0].output == 0 && self.encoder.is_some();
+        let has_schema = results[0].output == 0 && self.outputs.encoder.is_some();
         let drafts = self.apply_plugins(topic, records, has_schema).await?;
 
         let mut accepted = Vec::with_capacity(results.len());

@@ -36,7 +36,7 @@ impl Job {
     pub(super) async fn load_encoder(&mut self) -> Result<(), Halt> {
         if let Some(pinned) = &self.deployment.output_schema {
             let encoder = Encoder::new(pinned, self.schemas_of(&self.deployment.input)).await;
-            self.encoder = Some(Arc::new(encoder.map_err(Halt::Again)?));
+            self.outputs.encoder = Some(Arc::new(encoder.map_err(Halt::Again)?));
         }
         Ok(())
     }
@@ -45,7 +45,7 @@ impl Job {
     pub(super) async fn decode(&self, steps: Arc<Vec<Step>>, positions: &[Offset]) -> Result<Arc<Vec<Step>>, Halt> {
         let steps = self.decode_by_serdes(steps, positions).await?;
         let decodes = self.deployment.input_format == InputFormat::Schema;
-        if !decodes && self.deployment.stage.is_none() && self.encoder.is_none() {
+        if !decodes && self.deployment.stage.is_none() && self.outputs.encoder.is_none() {
             return Ok(steps);
         }
         let mut inputs: Vec<(TopicSchemas, Offset)> = Vec::new();
@@ -73,7 +73,7 @@ impl Job {
         &self,
         results: Vec<ResultRow>,
     ) -> Result<(Vec<ResultRow>, Vec<(ResultRow, String)>), Halt> {
-        let Some(encoder) = self.encoder.clone().filter(|_| !results.is_empty()) else {
+        let Some(encoder) = self.outputs.encoder.clone().filter(|_| !results.is_empty()) else {
             return Ok((results, Vec::new()));
         };
         encoder.check().map_err(Halt::Again)?;

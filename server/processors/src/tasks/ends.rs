@@ -13,7 +13,7 @@ use model::{PartitionIndex, TopicName, TopicPartition};
 use streams::TopicEnds;
 
 use super::board::TaskEntry;
-use super::supervisor::TaskParts;
+use super::parts::TaskParts;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -8,8 +8,8 @@ use model::causes::describe;
 use plugin::logs::Level;
 use tokio::time::timeout;
 
+use super::parts::producer_options;
 use super::run::{Halt, Job};
-use super::supervisor::producer_options;
 
 /// After this, the status says what the task waits for.
 const SILENT_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -250,7 +250,7 @@ impl Job {
         let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
         parts
             .client
-            .fetch_step(&self.owner, &self.inputs[input], start, &limits)
+            .fetch_step(&self.owner, &self.inputs.partitions[input], start, &limits)
             .await
     }
 
@@ -285,7 +285,7 @@ impl Job {
                 }
                 // The records of an open transaction count as lag.
                 self.entry.set_end(input, high_watermark);
-                records.retain(|record| !self.redrive_targets[input].ignores(record));
+                records.retain(|record| !self.inputs.redrive_targets[input].ignores(record));
                 (records, next, end)
             }
             // The state includes the lost records, so the task cannot just go back and read the new ones.
@@ -298,18 +298,18 @@ impl Job {
                 return Err(Halt::Stop(format!(
                     "{} has lost its records from offset {end} on, and the task has read up to offset {position}; it would \
                      skip new records, so replay the processor, best into a new output topic",
-                    self.inputs[input]
+                    self.inputs.partitions[input]
                 )));
             }
             Err(client::Error::OutOfRange { log_start, .. }) if position < log_start => {
                 readers[input].epoch = None;
                 readers[input].gaps.push(position..log_start);
-                self.report_deleted(&self.inputs[input], position, log_start);
+                self.report_deleted(&self.inputs.partitions[input], position, log_start);
                 (Vec::new(), log_start, log_start)
             }
             Err(client::Error::OutOfRange { log_end, .. }) => {
                 self.entry.set_end(input, log_end);
-                let input = &self.inputs[input];
+                let input = &self.inputs.partitions[input];
                 return Err(Halt::Again(format!("waiting for {input} to reach offset {position}")));
             }
             Err(error) => return Err(Halt::Again(describe(&error))),
@@ -334,7 +334,13 @@ impl Job {
     /// start at a given offset, and after an upgrade.
     pub(super) async fn learn_epochs(&mut self, positions: Vec<Offset>) {
         let parts = &self.parts;
-        for ((partition, position), known) in self.inputs.iter().zip(positions).zip(&mut self.input_epochs) {
+        for ((partition, position), known) in self
+            .inputs
+            .partitions
+            .iter()
+            .zip(positions)
+            .zip(&mut self.inputs.epochs)
+        {
             let end = parts
                 .client
                 .locate(&parts.context, partition, Start::Latest, Isolation::ReadUncommitted);

@@ -62,12 +62,12 @@ impl Job {
     /// Call it before each commit. A task whose inputs have ids needs no landmarks.
     pub(super) async fn renew_landmarks(&mut self) -> Result<(), Halt> {
         if !self.ids.input.is_zero() {
-            self.landmarks = Landmarks::default();
+            self.inputs.landmarks = Landmarks::default();
             return Ok(());
         }
 
-        let mut renewed = self.landmarks;
-        for (input, landmark) in self.inputs.iter().zip(&mut renewed) {
+        let mut renewed = self.inputs.landmarks;
+        for (input, landmark) in self.inputs.partitions.iter().zip(&mut renewed) {
             let fetched = self.fetch_one(input, Start::Last(1)).await;
             let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
             // If retention has emptied the topic, the old landmark still tells it from a new one.
@@ -75,12 +75,12 @@ impl Job {
         }
 
         self.check_landmarks().await?;
-        self.landmarks = renewed;
+        self.inputs.landmarks = renewed;
         Ok(())
     }
 
     pub(super) async fn check_landmarks(&self) -> Result<(), Halt> {
-        for (input, landmark) in self.inputs.iter().zip(self.landmarks) {
+        for (input, landmark) in self.inputs.partitions.iter().zip(self.inputs.landmarks) {
             if let Some(landmark) = landmark
                 && self.contradicts(input, landmark).await?
             {

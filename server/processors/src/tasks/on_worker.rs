@@ -11,8 +11,8 @@ use deployment::Deployment;
 use deployment::records::Guarantee;
 use model::causes::describe;
 
+use super::parts::TaskParts;
 use super::run::{Halt, Job};
-use super::supervisor::TaskParts;
 
 const POLICY_KEY: &str = "cleanup.policy";
 

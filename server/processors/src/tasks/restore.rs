@@ -83,11 +83,11 @@ impl Job {
         let options = self.options()?;
         let last = self.last_record().await?;
         // The local store does not keep the epochs.
-        self.input_epochs = last.as_ref().and_then(changelog::epochs).unwrap_or_default();
+        self.inputs.epochs = last.as_ref().and_then(changelog::epochs).unwrap_or_default();
         if Restoration::must_fence(&options, last.as_ref().and_then(changelog::transactional_epoch)) {
             self.take_over_transactions().await?;
         }
-        self.landmarks = Landmarks::default();
+        self.inputs.landmarks = Landmarks::default();
         let replay = self.catch_up(&options).await?;
         self.check_landmarks().await?;
         let Replay {
@@ -164,7 +164,9 @@ impl Job {
 
     /// Records with the same key meet in one task only if both sides have the same number of partitions, and keep it.
     fn check_join(&self) -> Result<(), Halt> {
-        let [left, right] = &self.inputs[..] else { return Ok(()) };
+        let [left, right] = &self.inputs.partitions[..] else {
+            return Ok(());
+        };
         let layout = self.parts.placement.layout();
         let count = |input: &TopicPartition| Some(layout.topic(input.topic.as_str())?.partitions);
         let first_count = self.deployment.first_partitions.map(|count| count as usize);
@@ -312,8 +314,8 @@ impl Job {
         let random = RandomState::new();
         options.hash_key = [0, 1].map(|part| random.hash_one(part));
         options.limits.commit_bytes = self.commit_bytes_max().max(COMMIT_BYTES_MIN);
-        options.limits.result_bytes = self.result_bytes;
-        options.limits.pane_bytes = self.result_bytes.min(options.limits.commit_bytes);
+        options.limits.result_bytes = self.outputs.result_bytes;
+        options.limits.pane_bytes = self.outputs.result_bytes.min(options.limits.commit_bytes);
 
         let tasks = self.partition_count().max(1) as usize;
         let share_bytes = Budget::of_process().limit_bytes() / WAITING_DIVISOR / tasks;
@@ -472,8 +474,8 @@ impl Job {
             }
             position = fetched.next;
             if let Some(last) = fetched.records.last() {
-                self.input_epochs = changelog::epochs(last).unwrap_or_default();
-                self.landmarks = changelog::landmarks(last);
+                self.inputs.epochs = changelog::epochs(last).unwrap_or_default();
+                self.inputs.landmarks = changelog::landmarks(last);
             }
             let taken = self.on_pool(move || {
                 replay.take(fetched.records, position)?;
@@ -512,8 +514,8 @@ impl Job {
         };
         let (position, epoch) = self.start(0, from).await?;
         let mut positions = vec![position];
-        self.input_epochs = [epoch, None];
-        if self.inputs.len() > 1 {
+        self.inputs.epochs = [epoch, None];
+        if self.inputs.partitions.len() > 1 {
             let from = if self.deployment.operation.joins_table() {
                 From::Earliest
             } else {
@@ -521,7 +523,7 @@ impl Job {
             };
             let (position, epoch) = self.start(1, from).await?;
             positions.push(position);
-            self.input_epochs[1] = epoch;
+            self.inputs.epochs[1] = epoch;
         }
         // The join of a stage gets both sides from one topic.
         positions.resize(options.definition.inputs(), position);
@@ -576,7 +578,7 @@ impl Job {
     }
 
     async fn start(&self, side: usize, from: From) -> Result<(Offset, Option<LeaderEpoch>), Halt> {
-        let input = &self.inputs[side];
+        let input = &self.inputs.partitions[side];
         let from = match (from, self.deployment.first_offset(side, self.partition())) {
             (From::Latest, Some(offset)) => From::Offset(offset),
             _ => from,

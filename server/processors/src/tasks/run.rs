@@ -15,11 +15,13 @@ use deployment::operation::WindowSpec;
 use deployment::report::TaskAssignment;
 use deployment::running::TaskPhase;
 use deployment::{Deployment, ProcessorName};
-use memory::Charge;
+use futures_util::future::BoxFuture;
+use memory::{Charge, Purpose};
 use model::causes::describe;
 use model::{PartitionIndex, TopicPartition};
 use plugin::logs::Level;
 use plugin::{Logs, Measurements};
+use registry::{Inquirer, NodeCatalog};
 use security::quotas::QuotaKind;
 use streams::{Calendar, Definition, Effect, Task};
 use tokio::sync::watch;
@@ -27,16 +29,17 @@ use tokio::time::sleep;
 use tracing::{error, info, warn};
 
 use super::board::TaskEntry;
-use super::changelog::{Epochs, Ids};
+use super::changelog::{Epochs, Ids, input_id};
 use super::closing::ClosingWatch;
 use super::ends::refresh_ends;
 use super::inputs::{Inputs, Read};
 use super::landmarks::Landmarks;
+use super::launch::{Command, Launch, panic_text};
+use super::parts::TaskParts;
 use super::queries::Query;
 use super::rows::Step;
 use super::stage::{HOLD_INTERVAL, StageRun, writers};
 use super::step_size::StepSize;
-use super::supervisor::TaskParts;
 use super::task_log::TaskLog;
 use super::upstream::UpstreamWatch;
 use crate::schema_use::Encoder;
@@ -47,15 +50,6 @@ const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 const RIGHTS_INTERVAL: Duration = Duration::from_millis(250);
 /// A task keeps this much cache however short memory is. With less, it would write its store after almost every call.
 const CACHE_BYTES_MIN: usize = 1 << 20;
-
-/// A command from the supervisor to a run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Command {
-    Run,
-    Pause,
-    /// If a reason is given, the task's status becomes stopped.
-    Stop(Option<String>),
-}
 
 /// The reason why a run is interrupted.
 #[derive(Debug)]
@@ -89,42 +83,105 @@ enum Next {
     Halt(Halt),
 }
 
-/// The dependencies of one run.
+/// The [`Launcher`](super::launch::Launcher) of a node. Every deployment runs as a [`Job`].
+pub(crate) fn launch(launch: Launch) -> BoxFuture<'static, ()> {
+    Box::pin(Job::new(launch).run())
+}
+
+/// One run of a task that passes its records through a [`streams::Task`].
 pub(super) struct Job {
     pub(super) parts: Arc<TaskParts>,
     /// Reads the inputs and writes the results. The node itself keeps the state.
     pub(super) owner: client::CallContext,
     pub(super) name: ProcessorName,
     pub(super) deployment: Arc<Deployment>,
-    /// The input, then the right side of a join.
-    pub(super) inputs: Vec<TopicPartition>,
-    /// By input: the redriven copies that are meant for this task.
-    pub(super) redrive_targets: [RedriveTarget; 2],
+    pub(super) inputs: InputPartitions,
+    pub(super) outputs: Outputs,
     pub(super) task_log: TaskLog,
-    pub(super) input_epochs: Epochs,
-    pub(super) landmarks: Landmarks,
     pub(super) ids: Ids,
     pub(super) assignment: TaskAssignment,
     pub(super) logs: Arc<Logs>,
     pub(super) measurements: Arc<Measurements>,
     pub(super) entry: Arc<TaskEntry>,
     pub(super) commands: watch::Receiver<Command>,
-    /// The results that the output topic has rejected since the last restore.
-    pub(super) refused: u64,
     pub(super) append_wait_max: Option<Duration>,
-    /// See [`Limits::result_bytes`](streams::Limits::result_bytes).
-    pub(super) result_bytes: usize,
-    pub(super) has_warned_of_partial_results: bool,
     pub(super) has_warned_of_full_cache: bool,
     pub(super) cache_memory: Charge,
-    pub(super) encoder: Option<Arc<Encoder>>,
-    pub(super) catalog: Arc<registry::NodeCatalog>,
+    pub(super) catalog: Arc<NodeCatalog>,
     pub(super) stage: StageRun,
     pub(super) upstream: UpstreamWatch,
     pub(super) closing: ClosingWatch,
 }
 
+/// The partitions that a task reads. Each field has the input first, and then the right side of a join.
+pub(super) struct InputPartitions {
+    pub(super) partitions: Vec<TopicPartition>,
+    /// The redriven copies that are meant for this task.
+    pub(super) redrive_targets: [RedriveTarget; 2],
+    pub(super) epochs: Epochs,
+    pub(super) landmarks: Landmarks,
+}
+
+/// How a task writes its results, and what has become of them.
+#[derive(Default)]
+pub(super) struct Outputs {
+    pub(super) encoder: Option<Arc<Encoder>>,
+    /// See [`Limits::result_bytes`](streams::Limits::result_bytes).
+    pub(super) result_bytes: usize,
+    /// The results that the output topic has rejected since the last restore.
+    pub(super) refused: u64,
+    pub(super) has_warned_of_partial_results: bool,
+}
+
 impl Job {
+    fn new(launch: Launch) -> Self {
+        let deployed = launch.processor.deployed;
+        let owner = crate::owner::of(&deployed.deployment);
+        let catalog = NodeCatalog::new(
+            &launch.parts.registry,
+            &deployed.deployment.input,
+            Inquirer::Owner(owner.clone()),
+        );
+
+        let changelog = launch.changelog_id;
+        let input_ids = [launch.input_id, launch.right_id.unwrap_or_default()];
+        let inputs = InputPartitions {
+            partitions: launch.entry.inputs.clone(),
+            redrive_targets: input_ids.map(|input| RedriveTarget { input, changelog }),
+            epochs: [None; 2],
+            landmarks: [None; 2],
+        };
+
+        Job {
+            owner,
+            name: deployed.name,
+            deployment: Arc::new(launch.parts.effective(&deployed.deployment)),
+            parts: launch.parts,
+            inputs,
+            outputs: Outputs {
+                result_bytes: launch.result_bytes,
+                ..Outputs::default()
+            },
+            task_log: launch.task_log,
+            ids: Ids {
+                changelog,
+                input: input_id(launch.input_id, launch.right_id),
+            },
+            assignment: launch.assignment,
+            logs: launch.processor.logs,
+            measurements: launch.processor.measurements,
+            entry: launch.entry,
+            commands: launch.commands,
+            append_wait_max: None,
+            has_warned_of_full_cache: false,
+            cache_memory: Purpose::Caches.account().charge(0),
+            catalog,
+            stage: StageRun::default(),
+            upstream: UpstreamWatch::default(),
+            closing: ClosingWatch::default(),
+        }
+    }
+
     pub(super) fn partition(&self) -> PartitionIndex {
         self.task_log.partition.partition
     }
@@ -238,11 +295,11 @@ impl Job {
     }
 
     async fn work(&mut self, task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
-        self.refused = 0;
+        self.outputs.refused = 0;
         if self.entry.ends()[0].is_none() {
             refresh_ends(&self.parts, std::slice::from_ref(&self.entry)).await;
         }
-        self.entry.show(&task, self.refused);
+        self.entry.show(&task, self.outputs.refused);
         let mut task = self.wait_while_paused(task).await?;
         self.upstream = UpstreamWatch::default();
         self.closing = ClosingWatch::default();
@@ -253,7 +310,7 @@ impl Job {
         self.entry.set_phase(TaskPhase::Running);
         let mut task = self.advance(task, Call::Resume, &mut size).await?;
         let restored_end = self.task_log.end;
-        let mut inputs = Inputs::at(&task, self.input_epochs);
+        let mut inputs = Inputs::at(&task, self.inputs.epochs);
         loop {
             if self.task_log.end > restored_end {
                 back_off.reset();
@@ -261,7 +318,7 @@ impl Job {
             if !self.may_run() {
                 task = self.flush(task, &mut size).await?;
                 // A paused task holds no records.
-                inputs = Inputs::at(&task, self.input_epochs);
+                inputs = Inputs::at(&task, self.inputs.epochs);
                 task = self.wait_while_paused(task).await?;
                 // The pause has withdrawn any request to close the windows.
                 self.follow_closing(&mut task).await;
@@ -328,7 +385,7 @@ impl Job {
         self.follow_upstream(&mut task);
         // They may also have come after a request to close the windows.
         task = self.act_on_closing(task, size).await?;
-        self.input_epochs = inputs.epochs();
+        self.inputs.epochs = inputs.epochs();
         inputs.report_gaps(&mut task);
         let checked = match &read {
             Read::Rows(steps) => self.check_key_schemas(steps).await,
@@ -448,7 +505,7 @@ impl Job {
             self.cache_memory.set(task.cached_bytes());
             // The status never runs ahead of the changelog, so a crash does not move it back.
             if task.is_committed() {
-                self.entry.show(&task, self.refused);
+                self.entry.show(&task, self.outputs.refused);
             }
             match next {
                 Next::Repeat if self.may_run() || matches!(call, Call::Flush) => {}
@@ -473,12 +530,12 @@ impl Job {
 
     /// Rows are not repartitioned, so a key that the module assigns can occur in several tasks. Warns once per run.
     fn warn_of_partial_results(&mut self, task: &Task) {
-        if self.has_warned_of_partial_results || !task.has_changed_keys() {
+        if self.outputs.has_warned_of_partial_results || !task.has_changed_keys() {
             return;
         }
         let (count, input) = (self.partition_count(), &self.deployment.input);
         if count > 1 {
-            self.has_warned_of_partial_results = true;
+            self.outputs.has_warned_of_partial_results = true;
             let message = format!(
                 "results may be partial: the grouping key differs from the record key, and each of the {count} \
                  partitions of {input} is processed separately; put a processor with --rekey before this one"
@@ -687,11 +744,4 @@ impl Job {
         let now = client::clock::now();
         self.logs.push_from_node(now, self.partition(), level, message, fields);
     }
-}
-
-/// Returns the message of a panic.
-pub(super) fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("no panic message")
 }

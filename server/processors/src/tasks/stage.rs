@@ -213,7 +213,8 @@ impl Job {
         let Some(position) = self.entry.position().filter(|it| *it > self.stage.trimmed) else {
             return;
         };
-        let (parts, input) = (&self.parts, &self.inputs[0]);
+        let parts = &self.parts;
+        let input = &self.inputs.partitions[0];
         let topic = parts.placement.layout().topic(input.topic.as_str());
         if topic.is_none_or(|topic| topic.id != self.ids.input) {
             return;

@@ -4,96 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{CallContext, Client, Producer, ProducerOptions};
-use deployment::dead_letter::RedriveTarget;
-use deployment::placement::{Layout, Placement};
+use deployment::placement::Layout;
 use deployment::report::TaskAssignment;
 use deployment::running::{Deployed, TaskPhase};
 use deployment::{Deployment, ProcessorName};
-use memory::Purpose;
 use model::causes::describe;
 use model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
-use registry::{Inquirer, NodeCatalog};
 use streams::Limits;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
 use tracing::{error, warn};
 
-use super::board::{TaskBoard, TaskEntry};
-use super::changelog::{Ids, input_id};
-use super::closing::ClosingWatch;
+use super::board::TaskEntry;
 use super::ends::keep_ends_current;
-use super::local_store::Stores;
-use super::pace::Pace;
-use super::run::{Command, Job, panic_text};
-use super::stage::StageRun;
-use super::tables::Tables;
+use super::launch::{Command, Launch, Launcher, panic_text};
+use super::parts::TaskParts;
 use super::task_log::TaskLog;
-use super::turns::turns_of_node;
-use super::upstream::UpstreamWatch;
-use crate::coders::Coders;
-use crate::deployments::{Deployments, Processor};
-use crate::modules::Modules;
-use crate::plugins::Plugins;
-
-/// The maximum wait for results to be acknowledged before the step is repeated.
-const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
-/// The maximum unacknowledged bytes of a producer. All tasks without transactions share one.
-const DELIVERY_BYTES_MAX: usize = 16 << 20;
-
-pub(super) fn producer_options() -> ProducerOptions {
-    ProducerOptions {
-        delivery_wait_max: DELIVERY_WAIT_MAX,
-        buffer_bytes_max: DELIVERY_BYTES_MAX,
-        ..ProducerOptions::default()
-    }
-}
-
-/// The dependencies shared by all tasks.
-pub(crate) struct TaskParts {
-    pub(super) placement: Arc<dyn Placement>,
-    pub(super) client: Client,
-    pub(super) context: CallContext,
-    pub(super) producer: Producer,
-    pub(super) host: Arc<dyn plugin::Host>,
-    pub(super) modules: Arc<Modules>,
-    pub(super) deployments: Arc<Deployments>,
-    pub(super) board: Arc<TaskBoard>,
-    pub(super) stores: Arc<Stores>,
-    pub(super) registry: Arc<registry::Registry>,
-    /// Apart from those of the gateway, so that no request waits behind a backlog.
-    pub(super) coders: Arc<Coders>,
-    pub(super) tables: Tables,
-    pub(super) turns: Arc<memory::Turns>,
-    pub(super) pace: Pace,
-    /// One permit per core. Limits how many tasks compute at a time.
-    pub(super) cores: Arc<Semaphore>,
-}
-
-impl TaskParts {
-    pub(crate) fn new(plugins: &Arc<Plugins>, stores: Arc<Stores>) -> Self {
-        let client = plugins.client.clone();
-        let context = CallContext::node();
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        TaskParts {
-            producer: Producer::new(client.clone(), context.clone(), producer_options()),
-            turns: Arc::new(turns_of_node()),
-            pace: Pace::default(),
-            placement: plugins.placement.clone(),
-            client,
-            context,
-            host: plugins.host.clone(),
-            modules: plugins.modules.clone(),
-            deployments: plugins.deployments.clone(),
-            board: plugins.board.clone(),
-            stores,
-            registry: plugins.registry.clone(),
-            coders: Arc::new(Coders::new(plugins.clone())),
-            tables: Tables::default(),
-            cores: Arc::new(Semaphore::new(cores)),
-        }
-    }
-}
+use crate::deployments::Processor;
 
 /// Starts and stops tasks for as long as the node runs.
 pub(crate) struct Supervisor {
@@ -102,12 +29,12 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(crate) fn start(parts: TaskParts) -> Self {
+    pub(crate) fn start(parts: TaskParts, launcher: Launcher) -> Self {
         let (stop, stopped) = watch::channel(false);
         let parts = Arc::new(parts);
         let supervising = tokio::spawn(async move {
             tokio::select! {
-                () = Supervision::new(parts.clone()).run(stopped) => {}
+                () = Supervision::new(parts.clone(), launcher).run(stopped) => {}
                 never = keep_ends_current(&parts) => match never {},
             }
         });
@@ -193,6 +120,7 @@ impl Run {
 
 struct Supervision {
     parts: Arc<TaskParts>,
+    launcher: Launcher,
     runs: BTreeMap<Key, Run>,
     tasks: JoinSet<()>,
     keys: BTreeMap<Id, Key>,
@@ -201,9 +129,10 @@ struct Supervision {
 }
 
 impl Supervision {
-    fn new(parts: Arc<TaskParts>) -> Self {
+    fn new(parts: Arc<TaskParts>, launcher: Launcher) -> Self {
         Supervision {
             parts,
+            launcher,
             runs: BTreeMap::new(),
             tasks: JoinSet::new(),
             keys: BTreeMap::new(),
@@ -308,63 +237,30 @@ impl Supervision {
         let (name, partition) = key.clone();
         let of = |topic| TopicPartition { topic, partition };
         let inputs = Vec::from_iter(wanted.deployed().deployment.inputs().cloned().map(of));
-        let entry = self
-            .parts
-            .board
-            .add(&name, partition, inputs.clone(), TaskPhase::Restoring);
+        let entry = self.parts.board.add(&name, partition, inputs, TaskPhase::Restoring);
         entry.assign(wanted.assignment());
-        let (commands, heard) = watch::channel(wanted.command());
-        let Processor {
-            deployed,
-            logs,
-            measurements,
-            ..
-        } = wanted.processor.clone();
-        let (input, right) = (wanted.identity.input, wanted.identity.right.map(|(id, _)| id));
-        let changelog = wanted.identity.changelog.unwrap_or_default();
+
+        let changelog_id = wanted.identity.changelog.unwrap_or_default();
         let task_log = TaskLog::new(
             self.parts.client.clone(),
             self.parts.placement.clone(),
             of(name.changelog_topic()),
-            changelog,
+            changelog_id,
         );
-
-        let job = Job {
+        let (commands, heard) = watch::channel(wanted.command());
+        let task = self.tasks.spawn((self.launcher)(Launch {
             parts: self.parts.clone(),
-            owner: crate::owner::of(&deployed.deployment),
-            catalog: NodeCatalog::new(
-                &self.parts.registry,
-                &deployed.deployment.input,
-                Inquirer::Owner(crate::owner::of(&deployed.deployment)),
-            ),
-            inputs,
-            ids: Ids {
-                changelog,
-                input: input_id(input, right),
-            },
-            redrive_targets: [input, right.unwrap_or_default()].map(|input| RedriveTarget { input, changelog }),
-            task_log,
-            input_epochs: [None; 2],
-            landmarks: [None; 2],
+            processor: wanted.processor.clone(),
             assignment: wanted.assignment(),
-            deployment: Arc::new(self.parts.effective(&deployed.deployment)),
-            name,
-            logs,
-            measurements,
             entry: entry.clone(),
             commands: heard,
-            refused: 0,
-            append_wait_max: None,
+            task_log,
+            input_id: wanted.identity.input,
+            right_id: wanted.identity.right.map(|(id, _)| id),
+            changelog_id,
             result_bytes: wanted.identity.result_bytes,
-            has_warned_of_partial_results: false,
-            has_warned_of_full_cache: false,
-            cache_memory: Purpose::Caches.account().charge(0),
-            encoder: None,
-            stage: StageRun::default(),
-            upstream: UpstreamWatch::default(),
-            closing: ClosingWatch::default(),
-        };
-        let task = self.tasks.spawn(job.run());
+        }));
+
         self.keys.insert(task.id(), key.clone());
         let run = Run {
             wanted,

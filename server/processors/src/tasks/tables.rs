@@ -22,8 +22,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use super::key_schemas::may_name_schema;
+use super::parts::TaskParts;
 use super::run::{Halt, Job};
-use super::supervisor::TaskParts;
 use crate::coders::records::{Misfit, Serdes};
 use crate::coders::{Coders, Role};
 use crate::layout_watch::await_layout;

@@ -56,7 +56,7 @@ impl Job {
         steps: Arc<Vec<Step>>,
         positions: &[Offset],
     ) -> Result<Arc<Vec<Step>>, Halt> {
-        if !self.inputs.iter().any(|input| self.decodes(&input.topic)) {
+        if !self.inputs.partitions.iter().any(|input| self.decodes(&input.topic)) {
             return Ok(steps);
         }
 
@@ -116,7 +116,7 @@ impl Job {
     /// join can reject a record long after its step, and encoding need not give the same bytes.
     pub(super) async fn restore_stored(&self, letters: &mut [DeadLetter]) -> Result<(), Halt> {
         let limits = FetchLimits::default();
-        for (input, partition) in (0_u32..).zip(&self.inputs) {
+        for (input, partition) in (0_u32..).zip(&self.inputs.partitions) {
             if letters.is_empty() || !self.decodes(&partition.topic) {
                 continue;
             }

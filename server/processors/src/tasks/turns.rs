@@ -82,7 +82,7 @@ impl Job {
             return Ok(task);
         }
 
-        *inputs = Inputs::at(&task, self.input_epochs);
+        *inputs = Inputs::at(&task, self.inputs.epochs);
         Box::pin(self.await_turn(task, inputs, size)).await
     }
 

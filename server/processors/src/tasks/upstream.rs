@@ -27,8 +27,8 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::ends::high_watermarks;
+use super::parts::TaskParts;
 use super::run::Job;
-use super::supervisor::TaskParts;
 use crate::deployments::Deployments;
 
 /// How often a task that waits takes a mark and looks at its round, and how often the round looks at the statuses.
@@ -87,7 +87,7 @@ impl Job {
             waiting.spawn(round(
                 parts.clone(),
                 watch.chain.processors.clone(),
-                self.inputs.clone(),
+                self.inputs.partitions.clone(),
             ));
             watch.round = Some(Round {
                 mark: watch.marks.pop_front().map(|(_, mark)| mark),

@@ -1,0 +1,77 @@
+//! What all tasks of a node share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{CallContext, Client, Producer, ProducerOptions};
+use deployment::placement::Placement;
+use tokio::sync::Semaphore;
+
+use super::board::TaskBoard;
+use super::local_store::Stores;
+use super::pace::Pace;
+use super::tables::Tables;
+use super::turns::turns_of_node;
+use crate::coders::Coders;
+use crate::deployments::Deployments;
+use crate::modules::Modules;
+use crate::plugins::Plugins;
+
+/// The maximum wait for results to be acknowledged before the step is repeated.
+const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
+/// The maximum unacknowledged bytes of a producer. All tasks without transactions share one.
+const DELIVERY_BYTES_MAX: usize = 16 << 20;
+
+pub(super) fn producer_options() -> ProducerOptions {
+    ProducerOptions {
+        delivery_wait_max: DELIVERY_WAIT_MAX,
+        buffer_bytes_max: DELIVERY_BYTES_MAX,
+        ..ProducerOptions::default()
+    }
+}
+
+/// The dependencies shared by all tasks.
+pub(crate) struct TaskParts {
+    pub(super) placement: Arc<dyn Placement>,
+    pub(super) client: Client,
+    pub(super) context: CallContext,
+    pub(super) producer: Producer,
+    pub(super) host: Arc<dyn plugin::Host>,
+    pub(super) modules: Arc<Modules>,
+    pub(super) deployments: Arc<Deployments>,
+    pub(super) board: Arc<TaskBoard>,
+    pub(super) stores: Arc<Stores>,
+    pub(super) registry: Arc<registry::Registry>,
+    /// Apart from those of the gateway, so that no request waits behind a backlog.
+    pub(super) coders: Arc<Coders>,
+    pub(super) tables: Tables,
+    pub(super) turns: Arc<memory::Turns>,
+    pub(super) pace: Pace,
+    /// One permit per core. Limits how many tasks compute at a time.
+    pub(super) cores: Arc<Semaphore>,
+}
+
+impl TaskParts {
+    pub(crate) fn new(plugins: &Arc<Plugins>, stores: Arc<Stores>) -> Self {
+        let client = plugins.client.clone();
+        let context = CallContext::node();
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        TaskParts {
+            producer: Producer::new(client.clone(), context.clone(), producer_options()),
+            turns: Arc::new(turns_of_node()),
+            pace: Pace::default(),
+            placement: plugins.placement.clone(),
+            client,
+            context,
+            host: plugins.host.clone(),
+            modules: plugins.modules.clone(),
+            deployments: plugins.deployments.clone(),
+            board: plugins.board.clone(),
+            stores,
+            registry: plugins.registry.clone(),
+            coders: Arc::new(Coders::new(plugins.clone())),
+            tables: Tables::default(),
+            cores: Arc::new(Semaphore::new(cores)),
+        }
+    }
+}
