@@ -1,11 +1,13 @@
 //! Plugin interfaces: one object-safe trait per plugin kind, and columnar batches of rows.
 //!
-//! The crate mirrors the component interface in `wit/`, so WebAssembly components and the native plugins in [`builtin`]
+//! The crate mirrors the component interface in `wit/`, so WebAssembly components and native plugins
 //! are interchangeable. Every call handles a batch. Plugin replies are untrusted until [`batch`], [`output`] or their
 //! `check` methods have validated them.
 
 pub mod batch;
-pub mod builtin;
+pub mod json_pairs;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 // One source file for the SDK and the server, so that plugins and the HTTP API accept the same times.
 #[path = "../../../plugins/sdk/rust/src/calendar.rs"]
 pub mod calendar;

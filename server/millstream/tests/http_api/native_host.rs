@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use model::PartitionIndex;
-use plugin::builtin::{Aggregate, JsonAggregate};
 use plugin::partitioner::Topic;
 use plugin::serde::{Datum, Part};
+use plugin::testing::{Aggregate, JsonAggregate};
 use plugin::{
     Batch, Descriptor, Digest, Host, InstanceSettings, Module, ModuleError, ModuleInfo, Parameter, Partitioner, Serde,
     Trap, TrapKind, Validator, WindowAggregator, World,

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use deployment::ProcessorName;
 use deployment::stage::{Action, Branch, Fate, StateStep, Stepped, Template};
 use model::{Offset, PartitionIndex};
-use plugin::builtin::{self, FieldKey, JsonAggregate};
 use plugin::state::{Clock, SharedState, StateQuery, Timer};
+use plugin::testing::{self, FieldKey, JsonAggregate};
 use plugin::{
     Batch, BatchBuilder, CallError, Firing, FiringReason, Joiner, NULL, Output, OutputBounds, OutputRow, Pane,
     Rejection, Trap, TrapKind, Window, WindowAggregator,
@@ -680,7 +680,7 @@ fn keys(output: &TrialOutput) -> Vec<String> {
 fn a_record_to_which_a_module_gives_another_key_is_rejected() {
     let mut trial = pipeline_trial("aggregate: { window: { type: global }, module: keyed }", || {
         Plugin::Aggregator(Box::new(JsonAggregate {
-            aggregate: builtin::Aggregate::Count,
+            aggregate: testing::Aggregate::Count,
             value_field: None,
             keying: Some(FieldKey {
                 key_field: Some("k".to_owned()),

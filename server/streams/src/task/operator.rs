@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use deployment::tally::{Tally, TaskPartition};
 use model::{Arrivals, Monotonic, Offset, Timestamp};
-use plugin::builtin::JsonPairs;
+use plugin::json_pairs::JsonPairs;
 use plugin::state::{StatePage, StateQuery};
 use plugin::{Batch, CallError, InstanceSettings, Joiner, Module, ModuleError, Transform, WindowAggregator};
 

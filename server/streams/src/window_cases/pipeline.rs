@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use plugin::builtin::{Aggregate, FieldKey, JsonAggregate, JsonPairs, SplitWords};
+use plugin::json_pairs::JsonPairs;
+use plugin::testing::{Aggregate, FieldKey, JsonAggregate, SplitWords};
 use serde_json::{Value, json};
 
 use super::{Case, CaseError, Params};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::Timestamp;
-use plugin::builtin::JsonPairs;
+use plugin::json_pairs::JsonPairs;
 use plugin::state::{Clock, SharedState, StateQuery, Timer};
 use plugin::{Batch, CallError, Output, OutputRow, Rejection, Transform, Trap, TrapKind};
 use streams::trial::Trial;

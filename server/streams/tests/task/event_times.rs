@@ -1,7 +1,7 @@
 //! Tests fast clocks where time decides nothing, and tombstones that have no event time.
 
 use model::{Offset, Timestamp};
-use plugin::builtin::JsonPairs;
+use plugin::json_pairs::JsonPairs;
 use plugin::state::StateQuery;
 use streams::task::TOMBSTONE_RUN_MAX;
 use streams::trial::Trial;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use deployment::operation::JoinKind;
 use deployment::tally::RecordCounts;
 use model::{Monotonic, Offset, PartitionIndex, Timestamp};
-use plugin::builtin::JsonPairs;
+use plugin::json_pairs::JsonPairs;
 use plugin::state::{Clock, SharedState, Timer};
 use plugin::{Batch, BatchBuilder, CallError, Output, OutputRow, Rejection, Transform, Trap, TrapKind};
 use proptest::prelude::*;

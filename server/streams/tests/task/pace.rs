@@ -6,7 +6,7 @@ use std::time::Duration;
 use deployment::tally::RecordCounts;
 use model::{Arrival, Offset, Timestamp};
 use plugin::Batch;
-use plugin::builtin::JsonPairs;
+use plugin::json_pairs::JsonPairs;
 use proptest::prelude::*;
 use streams::trial::Trial;
 use streams::{DeadLetterSource, Definition, Plugin, TaskOptions};

@@ -7,7 +7,7 @@ use deployment::stage::{
 };
 use deployment::{Deployment, ProcessorName};
 use model::{PartitionIndex, Timestamp, TopicName};
-use plugin::builtin::JsonPairs;
+use plugin::json_pairs::JsonPairs;
 use plugin::state::{Clock, SharedState, Timer};
 use plugin::{
     Accumulated, Batch, CallError, Firing, Header, Output, OutputRow, Pane, Rejection, Row, Transform, Trap, TrapKind,

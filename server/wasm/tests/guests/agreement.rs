@@ -1,9 +1,9 @@
 //! Tests that native and WebAssembly plugins return the same results.
 
 use model::{Offset, PartitionIndex, TopicName};
-use plugin::builtin::{DelayStatistics, FieldKey, KeyPartitioner};
 use plugin::host::Host;
 use plugin::partitioner::{Partitioner, Topic};
+use plugin::testing::{DelayStatistics, FieldKey, KeyPartitioner};
 use plugin::{Batch, OutputBounds, WindowAggregator};
 use proptest::prelude::*;
 use streams::changelog::Progress;

@@ -11,7 +11,7 @@ use deployment::placement::Placement;
 use deployment::records::{DEPLOYMENTS_TOPIC, ModuleRecord, PLUGINS_TOPIC, PluginsKey, encode_value};
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
-use plugin::builtin::{Aggregate, JsonAggregate};
+use plugin::testing::{Aggregate, JsonAggregate};
 use plugin::{
     Accumulated, Batch, CallError, Descriptor, Digest, Failure, Firing, Host, InstanceSettings, Module, ModuleError,
     ModuleInfo, Output, Pane, Partitioner, Serde, Trap, Validator, WindowAggregator, World,

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use serde_json::{Number, Value, json};
 
 use crate::batch::{Batch, Row};
-use crate::builtin::FieldKey;
 use crate::error::{CallError, Rejection, Trap, TrapKind};
 use crate::keying::Keying;
 use crate::output::{Output, OutputRow};
+use crate::testing::FieldKey;
 use crate::window_aggregator::{Accumulated, Firing, Pane, WindowAggregator};
 
 /// Emits `{"count", "minimum", "average"}` per window. Rejects rows whose field is not a number.

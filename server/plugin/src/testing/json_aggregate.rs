@@ -4,10 +4,10 @@ use bytes::Bytes;
 use serde_json::{Map, Number, Value};
 
 use crate::batch::{Batch, Row};
-use crate::builtin::FieldKey;
 use crate::error::{CallError, Rejection, Trap, TrapKind};
 use crate::keying::Keying;
 use crate::output::{Output, OutputRow};
+use crate::testing::FieldKey;
 use crate::window_aggregator::{Accumulated, Firing, Pane, WindowAggregator};
 
 /// The aggregate function.
