@@ -2,6 +2,9 @@
 //!
 //! Each call performs one operation and returns a typed result. Operations that are safe to repeat are retried on
 //! transient errors. An unknown topic or group fails immediately.
+//!
+//! `survey` collects the state of a cluster with Kafka's requests. The `health` rules and the `plan`s of moves are pure functions
+//! of that state.
 
 mod access;
 mod brokers;

@@ -6,6 +6,10 @@
 //! ```
 //! Every guess is made once, for the whole input, before the first record. A [`Source`] is therefore read several times, and the memory
 //! does not depend on its size. The crate is deterministic.
+//!
+//! The gateway's route `ingest` passes all records through the topic's plugins and the `Rules`, and only then writes them. `topic
+//! load` reads the file itself, and sends the values to that route. Each part is an atomic write. Both use this one reader
+//! (docs/decisions/0041).
 
 pub mod cloud_event;
 mod compression;

@@ -3,6 +3,8 @@
 //! Each operation has its own file and returns an [`Outcome`]. The caller appends its records as one batch, passes them
 //! to [`Controller::replay`] and sends the response after the commit. Only broker sessions, the reported logs and
 //! the state of maintenance are kept outside the image. The next controller starts them again.
+//!
+//! Every decision about a partition passes through `partition_change`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

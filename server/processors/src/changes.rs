@@ -2,6 +2,10 @@
 //!
 //! The cluster makes one change at a time. A [`Writer`] takes its turn, catches up with both topics, writes, and returns
 //! once this node has applied the new records. A change therefore sees all earlier changes, whichever node made them.
+//!
+//! A deployment is validated first. Its missing topics are then created, repeated results are noted (`deployment::repeats`), and
+//! its record is written. Replays, shadows and rollbacks consist of such records too. In a cluster, the turn is a lock record in
+//! the deployments topic. A redrive holds the same lock.
 
 mod bindings;
 mod deploying;

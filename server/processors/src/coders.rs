@@ -2,6 +2,9 @@
 //!
 //! Each call handles a batch of records on a blocking thread. Instances are pooled per topic and role, and dropped when
 //! the binding changes. A call that traps is bisected until the bad item is isolated, so the other items succeed.
+//!
+//! State and repartition topics hold decoded records. Where a key serde needs their types, keys have the form of
+//! `deployment::typed_keys`.
 
 pub(crate) mod calls;
 mod parts;

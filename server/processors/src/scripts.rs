@@ -1,4 +1,6 @@
 //! Finds the modules for the code in the steps of a pipeline.
+//!
+//! A script becomes a module with the embedded interpreter (docs/decisions/0042).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -7,6 +7,14 @@
 //! ```
 //! The group only decides who should run a task. Kafka's transactions decide whose writes count: see `tasks::on_worker` and
 //! `changes::transactional`. A wrong belief about the membership therefore costs time, and never a result.
+//!
+//! `cluster` polls Kafka's metadata and keeps the internal topics. `group` joins a consumer group, whose leader shares out the
+//! tasks with `deployment::assignment`. `placement` turns both into a `Layout`. A task's owner therefore comes from
+//! `Layout::tasks`, never from the leader of its input. Kafka ignores conditional appends, so transactions fence
+//! (docs/decisions/0035) each commit and each change.
+//!
+//! `client` builds only the current form of each request, and `network::peer::older_forms` fits it to an older broker. If a
+//! cluster refuses one of the worker's topics, `topic_limits` finds the settings that it accepts.
 
 mod cluster;
 mod exposure;

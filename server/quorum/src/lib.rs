@@ -10,6 +10,10 @@
 //! Every node of a cluster runs one, a node without the controller role as an observer. [`Node`] is synchronous and
 //! deterministic and reads no clock, so the same code runs in the simulator. Every acknowledged change is on the disks
 //! of a majority of the voters.
+//!
+//! `node/active` holds all uncommitted state, and is dropped when the node loses the lead. `operations` has one row for each
+//! controller API. The driver has its own thread, so clients and the quorum do not delay each other. `recovery` repairs a stopped
+//! node.
 
 mod broker_watch;
 mod channel;

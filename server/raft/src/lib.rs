@@ -21,6 +21,16 @@
 //!   voter.
 //! - A node takes no epoch, leader or record from a node with the [`Mark`] of another founding.
 //! - A node whose configuration has none of the addresses in its log sends nothing to those addresses.
+//!
+//! An election takes these steps:
+//!
+//! 1. A voter's fetch from the leader fails or times out. It asks for pre-votes.
+//! 2. With a majority, it raises the epoch, syncs its own vote and asks for votes. A single voter wins at once.
+//! 3. The winner appends a LeaderChange record. Once a majority has synced it, the controller becomes active and fences the
+//!    brokers that it knows to be dead.
+//!
+//! `discovery` finds the leader and founds clusters, and `wire` converts to Kafka's messages. `identity` tells one founding from
+//! another (docs/decisions/0025), and `relocation` keeps a backup on new addresses apart from the original.
 
 mod ballot;
 mod candidate;

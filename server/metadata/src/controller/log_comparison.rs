@@ -8,6 +8,10 @@
 //! - they are a majority of the replicas. If no witness syncs its records and has all its files, they must be all replicas.
 //!
 //! An unclean election needs only the first condition. The reports are not persisted: each heartbeat repeats them.
+//!
+//! If no replica is known to be complete, the partition first has no leader. The brokers then report its logs in their heartbeats
+//! (`LogReports`), and this module chooses one (docs/decisions/0026). A broker that no follower reaches
+//! (`replication::FollowerSilence`) withdraws from the partitions that it leads.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
 //! Refuses a change that a node of release 0.3.0 would ignore or fail on. Any node can get any task, so all of them count.
+//!
+//! Brokers show their release in their registration, and workers in their identity.
 
 use deployment::stage::{Action, Stage};
 use deployment::{Deployment, TopicPlugins};
