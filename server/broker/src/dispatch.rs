@@ -139,7 +139,7 @@ impl Dispatch for BrokerDispatch {
     }
 
     fn quotas(&self) -> Option<&Quotas> {
-        Some(&self.components.broker.quotas).filter(|it| !it.is_empty())
+        Some(&self.components.broker.quotas).filter(|quotas| !quotas.is_empty())
     }
 
     fn is_from_node(&self, context: &RequestContext) -> bool {
@@ -187,7 +187,8 @@ impl Dispatch for BrokerDispatch {
 impl BrokerDispatch {
     /// Each request copies this future, so only the handlers that readers call all the time are part of it.
     async fn answer(&self, context: &RequestContext, request: Request) -> Answer {
-        let (components, broker) = (&self.components, &self.components.broker);
+        let components = &self.components;
+        let broker = &self.components.broker;
         match request {
             Request::Fetch(request) => fetch::handle(components, context, request).await,
             Request::ListOffsets(request) => list_offsets::handle(broker, context, request).await,
@@ -215,15 +216,21 @@ impl BrokerDispatch {
             | Request::DeleteShareGroupOffsets(_) => {
                 Box::pin(share_offsets::handle(components, context, request)).await
             }
-            request if SHARE_STATE_VERSIONS.iter().any(|it| it.0 == request.api_key()) => Answer::now(
-                Box::pin(
-                    components
-                        .coordinators
-                        .shares
-                        .call(context, &request, Extras::default()),
+            request
+                if SHARE_STATE_VERSIONS
+                    .iter()
+                    .any(|supported| supported.0 == request.api_key()) =>
+            {
+                Answer::now(
+                    Box::pin(
+                        components
+                            .coordinators
+                            .shares
+                            .call(context, &request, Extras::default()),
+                    )
+                    .await,
                 )
-                .await,
-            ),
+            }
             Request::WriteTxnMarkers(request) => write_txn_markers::handle(components, request),
             Request::DescribeProducers(request) => describe_producers::handle(broker, &request),
             Request::OffsetForLeaderEpoch(request) => offset_for_leader_epoch::handle(broker, &request),

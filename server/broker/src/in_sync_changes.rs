@@ -60,7 +60,8 @@ pub(crate) async fn watch_followers(components: Arc<Components>) {
 }
 
 fn judge(components: &Components, leaders: &[Arc<Partition>], silence: &mut FollowerSilence) -> Reachability {
-    let (broker, settings) = (&components.broker, components.broker.settings());
+    let broker = &components.broker;
+    let settings = components.broker.settings();
     if components.sessions.take_has_request() || !broker.has_lease() {
         silence.reset();
     }

@@ -114,7 +114,7 @@ pub(crate) fn open_unopened(components: &Components, attempt: u32) {
     for (id, index) in components.broker.partitions().unopened() {
         let is_needed = |topic: &&Arc<TopicImage>| {
             let partition = topic.partitions.get(&index);
-            partition.is_some_and(|it| it.needs_open_log(components.broker.id(), &image.cluster))
+            partition.is_some_and(|partition| partition.needs_open_log(components.broker.id(), &image.cluster))
         };
         if let Some(topic) = image.topics.by_id(id).filter(is_needed) {
             update.visit(topic, [index], false);
@@ -173,9 +173,12 @@ impl<'a> Update<'a> {
     fn visit_changes(&mut self, delta: &Delta, all: bool) {
         let topics = &self.image.topics;
         let configured = delta.configs.iter().filter(|it| it.kind == ConfigResourceType::Topic);
-        let whole: BTreeSet<Uuid> = match all {
-            true => topics.iter().map(|topic| topic.id).collect(),
-            false => configured.filter_map(|it| Some(topics.by_name(&it.name)?.id)).collect(),
+        let whole: BTreeSet<Uuid> = if all {
+            topics.iter().map(|topic| topic.id).collect()
+        } else {
+            configured
+                .filter_map(|resource| Some(topics.by_name(&resource.name)?.id))
+                .collect()
         };
         for topic in whole.iter().filter_map(|id| topics.by_id(*id)) {
             self.visit(topic, topic.partitions.keys().copied(), true);
@@ -230,7 +233,8 @@ impl<'a> Update<'a> {
 
     /// Opens and starts the visited replicas that are not running. Returns those that fail.
     fn open(&mut self) -> Vec<(Assigned<'a>, LogDirectoriesError)> {
-        let (broker, unopened) = (&self.components.broker, std::mem::take(&mut self.unopened));
+        let broker = &self.components.broker;
+        let unopened = std::mem::take(&mut self.unopened);
         let mut failed = Vec::new();
         if unopened.is_empty() {
             return failed;
@@ -260,7 +264,9 @@ impl<'a> Update<'a> {
 
     /// Gives a running replica its role.
     fn assign(&mut self, running: &Arc<Partition>, assigned: &Assigned<'_>) {
-        let (components, broker, partition) = (self.components, &self.components.broker, assigned.partition);
+        let components = self.components;
+        let broker = &self.components.broker;
+        let partition = assigned.partition;
         let leads = partition.leader == Some(broker.id());
         if !leads {
             components.coordinators.stop(&assigned.topic.name, assigned.index);

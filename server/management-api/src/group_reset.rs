@@ -289,7 +289,10 @@ async fn plan(
         _ => BTreeMap::new(),
     };
     // An offset behind an open transaction is valid, although not all readers can get there yet.
-    let specs: BTreeMap<_, _> = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).collect();
+    let specs: BTreeMap<_, _> = partitions
+        .iter()
+        .map(|partition| (partition.clone(), OffsetSpec::Latest))
+        .collect();
     let mut high_watermarks = BTreeMap::new();
     for (name, found) in client
         .list_available_offsets(context, &specs, Isolation::ReadUncommitted)

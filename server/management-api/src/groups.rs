@@ -159,7 +159,10 @@ pub(crate) async fn describe(
         .filter_map(|(name, end)| Some((name, end.ok()??.offset)))
         .collect();
     let end_of = |partition: &TopicPartition| ends.get(partition).copied();
-    let mut positions: BTreeMap<_, _> = committed.iter().map(|(name, it)| (name.clone(), it.offset)).collect();
+    let mut positions: BTreeMap<_, _> = committed
+        .iter()
+        .map(|(name, commit)| (name.clone(), commit.offset))
+        .collect();
     gateway.monitor.skip_deleted_markers(&id, &mut positions).await;
     let mut unread = Vec::new();
     for (partition, position) in &positions {

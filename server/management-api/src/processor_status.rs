@@ -146,7 +146,12 @@ pub(super) async fn awaited_transaction(
                 TRANSACTION_LOOKUP_WAIT_MAX,
                 gateway.client.describe_topic(context, topic),
             );
-            let table = described.await.ok()?.ok().into_iter().flat_map(|it| partitions_of(&it));
+            let table = described
+                .await
+                .ok()?
+                .ok()
+                .into_iter()
+                .flat_map(|table| partitions_of(&table));
             positions.extend(table.map(|partition| (partition, Offset::new(i64::MAX))));
         }
         // The transactions in a repartition topic are the pipeline's own.

@@ -72,8 +72,8 @@ pub(super) fn show_processor(
         late_topic: deployment.late_topic.as_ref().map(ToString::to_string),
         input_format: deployment.input_format,
         topic_plugins: deployment.topic_plugins,
-        output_subject: deployment.output_schema.as_ref().map(|it| it.subject.clone()),
-        output_schema_id: deployment.output_schema.as_ref().map(|it| it.id),
+        output_subject: deployment.output_schema.as_ref().map(|schema| schema.subject.clone()),
+        output_schema_id: deployment.output_schema.as_ref().map(|schema| schema.id),
         window: ProcessorWindow::show(operation.window),
         join: operation.join,
         table: operation.table,
@@ -91,7 +91,7 @@ pub(super) fn show_processor(
         max_future_ms: deployment.max_future_ms,
         allow: deployment.allow.clone(),
         config: without_pipeline_secrets(gateway, deployment, shown_config(&deployment.config, module)),
-        owner: deployment.owner.as_ref().map(|it| it.principal()),
+        owner: deployment.owner.as_ref().map(|owner| owner.principal()),
         dead_letter_topic: name.dead_letter_topic().to_string(),
         changelog_topic: name.changelog_topic().to_string(),
         previous: deployment.previous.as_ref().map(|previous| PreviousProcessor {
@@ -182,7 +182,7 @@ pub(super) fn status_of(stored: Stored) -> StatusCode {
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller) -> Json<Processors> {
     let mut deployed = gateway.plugins.processors();
-    deployed.retain(|it| gateway.allows(&context, Rule::Processor(Describe), it.name.as_str()));
+    deployed.retain(|processor| gateway.allows(&context, Rule::Processor(Describe), processor.name.as_str()));
     let shown = deployed
         .iter()
         .map(|deployed| show_processor(&gateway, &context, &deployed.name, &deployed.deployment));

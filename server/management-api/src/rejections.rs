@@ -334,7 +334,7 @@ pub(super) fn preview_row(partition: &TopicPartition, record: &Record) -> RowPre
             .key
             .iter()
             .chain(&record.value)
-            .any(|it| it.len() > PREVIEW_BYTES_MAX),
+            .any(|bytes| bytes.len() > PREVIEW_BYTES_MAX),
     }
 }
 

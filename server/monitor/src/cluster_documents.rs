@@ -113,13 +113,13 @@ fn numbers(ids: &[BrokerId]) -> Vec<i32> {
 
 #[must_use]
 pub fn quorum_status(quorum: &admin::Quorum) -> QuorumStatus {
-    let member = |it: &admin::QuorumMember| QuorumMember {
-        id: it.id.get(),
-        directory_id: it.directory.to_string(),
-        address: it.endpoint.as_ref().map(client::Node::address),
-        lag: it.lag,
-        since_fetch_ms: it.since_fetch.and_then(|since| since.as_millis().try_into().ok()),
-        lagging: it.is_lagging(),
+    let member = |member: &admin::QuorumMember| QuorumMember {
+        id: member.id.get(),
+        directory_id: member.directory.to_string(),
+        address: member.endpoint.as_ref().map(client::Node::address),
+        lag: member.lag,
+        since_fetch_ms: member.since_fetch.and_then(|since| since.as_millis().try_into().ok()),
+        lagging: member.is_lagging(),
     };
     QuorumStatus {
         leader: quorum.leader.get(),
@@ -159,11 +159,11 @@ pub fn cluster_health(faults: Vec<Fault>) -> ClusterHealth {
 
 #[must_use]
 pub fn partition_moves(moves: &[Move]) -> PartitionMoves {
-    let moves = moves.iter().map(|it| PartitionMove {
-        topic: it.partition.topic.to_string(),
-        partition: it.partition.partition.get(),
-        original_replicas: numbers(&it.from),
-        target_replicas: numbers(&it.to),
+    let moves = moves.iter().map(|planned| PartitionMove {
+        topic: planned.partition.topic.to_string(),
+        partition: planned.partition.partition.get(),
+        original_replicas: numbers(&planned.from),
+        target_replicas: numbers(&planned.to),
     });
     PartitionMoves { moves: moves.collect() }
 }

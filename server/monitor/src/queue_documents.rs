@@ -19,7 +19,11 @@ pub async fn read_queue(client: &Client, context: &CallContext, id: &GroupId) ->
     let progress = client.share_progress(context, id).await.unwrap_or_default();
     let mut queue = queue_backlog(id, &progress);
     queue.settings = read_settings(client, context, id).await.ok();
-    if let Some(topic) = queue.settings.as_ref().and_then(|it| it.dead_letter_topic.as_deref()) {
+    if let Some(topic) = queue
+        .settings
+        .as_ref()
+        .and_then(|settings| settings.dead_letter_topic.as_deref())
+    {
         queue.dead_letter_topic_records = count_records(client, context, topic).await;
     }
     queue
@@ -33,8 +37,8 @@ pub fn queue_backlog(id: &GroupId, progress: &[ShareProgress]) -> Queue {
         let waiting = row
             .lag
             .zip(row.in_flight)
-            .map(|(lag, it)| (lag - it.locked - it.archiving).max(0));
-        let dense_from = row.in_flight.and_then(|it| it.dense_from);
+            .map(|(lag, in_flight)| (lag - in_flight.locked - in_flight.archiving).max(0));
+        let dense_from = row.in_flight.and_then(|in_flight| in_flight.dense_from);
         QueuePartition {
             topic: row.partition.topic.to_string(),
             partition: row.partition.partition.get(),
@@ -44,8 +48,8 @@ pub fn queue_backlog(id: &GroupId, progress: &[ShareProgress]) -> Queue {
                 || dense_from
                     .zip(row.start)
                     .is_some_and(|(from, start)| from <= start.get()),
-            in_flight: row.in_flight.map(|it| it.locked),
-            awaiting_dead_letter: row.in_flight.map(|it| it.archiving),
+            in_flight: row.in_flight.map(|in_flight| in_flight.locked),
+            awaiting_dead_letter: row.in_flight.map(|in_flight| in_flight.archiving),
             lag: row.lag,
         }
     }));
@@ -53,18 +57,18 @@ pub fn queue_backlog(id: &GroupId, progress: &[ShareProgress]) -> Queue {
         partitions
             .iter()
             .map(figure)
-            .reduce(|sum, it| Some(sum?.saturating_add(it?)))?
+            .reduce(|sum, next| Some(sum?.saturating_add(next?)))?
     };
-    let mut topics = Vec::from_iter(partitions.iter().map(|it| it.topic.clone()));
+    let mut topics = Vec::from_iter(partitions.iter().map(|row| row.topic.clone()));
     topics.dedup();
     Queue {
         group: id.to_string(),
         topics,
-        waiting: total(|it| it.waiting),
-        waiting_is_exact: partitions.iter().all(|it| it.waiting_is_exact),
-        in_flight: total(|it| it.in_flight),
-        awaiting_dead_letter: total(|it| it.awaiting_dead_letter),
-        lag: total(|it| it.lag),
+        waiting: total(|row| row.waiting),
+        waiting_is_exact: partitions.iter().all(|row| row.waiting_is_exact),
+        in_flight: total(|row| row.in_flight),
+        awaiting_dead_letter: total(|row| row.awaiting_dead_letter),
+        lag: total(|row| row.lag),
         dead_letter_topic_records: None,
         settings: None,
         partitions,
@@ -77,15 +81,15 @@ pub async fn read_settings(client: &Client, context: &CallContext, id: &GroupId)
     let entries = client
         .describe_configs(context, &ConfigResource::Group(id.clone()), None)
         .await?;
-    let entry = |key: &str| entries.iter().find(|it| it.name == key);
-    let text = |key: &str| Some(entry(key)?.value.as_deref()?.trim().to_owned()).filter(|it| !it.is_empty());
+    let entry = |key: &str| entries.iter().find(|entry| entry.name == key);
+    let text = |key: &str| Some(entry(key)?.value.as_deref()?.trim().to_owned()).filter(|text| !text.is_empty());
     Ok(QueueSettings {
-        lock_ms: text(LOCK_KEY).and_then(|it| it.parse().ok()),
-        delivery_limit: text(DELIVERY_LIMIT_KEY).and_then(|it| it.parse().ok()),
-        from: text(START_KEY).filter(|_| entry(START_KEY).is_some_and(|it| it.source == ConfigSource::Group)),
+        lock_ms: text(LOCK_KEY).and_then(|text| text.parse().ok()),
+        delivery_limit: text(DELIVERY_LIMIT_KEY).and_then(|text| text.parse().ok()),
+        from: text(START_KEY).filter(|_| entry(START_KEY).is_some_and(|start| start.source == ConfigSource::Group)),
         isolation_level: text(ISOLATION_KEY),
         dead_letter_topic: text(DEAD_LETTER_TOPIC_KEY),
-        copy_records: text(COPY_KEY).is_some_and(|it| it.eq_ignore_ascii_case("true")),
+        copy_records: text(COPY_KEY).is_some_and(|text| text.eq_ignore_ascii_case("true")),
     })
 }
 

@@ -16,19 +16,21 @@ pub async fn transaction_summaries(
     context: &CallContext,
     listed: Vec<TransactionListing>,
 ) -> Vec<TransactionSummary> {
-    let open: Vec<TransactionListing> = listed.iter().filter(|it| it.is_open()).cloned().collect();
+    let open: Vec<TransactionListing> = listed.iter().filter(|listing| listing.is_open()).cloned().collect();
     let described = client.describe_listed_transactions(context, &open).await;
     let now = client::clock::now();
-    let by_id: BTreeMap<&str, &TransactionDescription> =
-        described.iter().map(|it| (it.transactional_id.as_str(), it)).collect();
-    let summaries = listed.into_iter().map(|it| TransactionSummary {
+    let by_id: BTreeMap<&str, &TransactionDescription> = described
+        .iter()
+        .map(|found| (found.transactional_id.as_str(), found))
+        .collect();
+    let summaries = listed.into_iter().map(|listing| TransactionSummary {
         age_ms: by_id
-            .get(it.transactional_id.as_str())
+            .get(listing.transactional_id.as_str())
             .and_then(|found| age_ms(found, now)),
-        producer_id: it.producer_id.get(),
-        coordinator: it.coordinator.get(),
-        transactional_id: it.transactional_id,
-        state: it.state,
+        producer_id: listing.producer_id.get(),
+        coordinator: listing.coordinator.get(),
+        transactional_id: listing.transactional_id,
+        state: listing.state,
         pipeline: None,
     });
     summaries.collect()
@@ -36,9 +38,9 @@ pub async fn transaction_summaries(
 
 #[must_use]
 pub fn transaction_detail(found: TransactionDescription, now: Timestamp) -> TransactionDetail {
-    let partitions = found.partitions.iter().map(|it| TransactionPartition {
-        topic: it.topic.to_string(),
-        partition: it.partition.get(),
+    let partitions = found.partitions.iter().map(|partition| TransactionPartition {
+        topic: partition.topic.to_string(),
+        partition: partition.partition.get(),
     });
     TransactionDetail {
         partitions: partitions.collect(),
@@ -98,20 +100,22 @@ pub async fn read_producers(
 ) -> Result<PartitionProducers, client::Error> {
     let active = client.describe_producers(context, partition).await?;
     let mut held = BTreeSet::new();
-    if active.iter().any(|it| it.open_since.is_some()) {
+    if active.iter().any(|producer| producer.open_since.is_some()) {
         held.insert(partition.clone());
     }
     let open = client.open_transactions(context, &held).await.transactions;
-    let by_start: BTreeMap<Offset, OpenTransaction> =
-        open.iter().map(|it| (it.first_offset, open_transaction(it))).collect();
-    let producers = active.iter().map(|it| PartitionProducer {
-        producer_id: it.id.get(),
-        producer_epoch: it.epoch.get(),
-        last_sequence: it.last_sequence.map(|sequence| sequence.get()),
-        last_timestamp: it.last_timestamp.map(Timestamp::millis),
-        open_transaction: it.open_since.map(|start| {
+    let by_start: BTreeMap<Offset, OpenTransaction> = open
+        .iter()
+        .map(|found| (found.first_offset, open_transaction(found)))
+        .collect();
+    let producers = active.iter().map(|producer| PartitionProducer {
+        producer_id: producer.id.get(),
+        producer_epoch: producer.epoch.get(),
+        last_sequence: producer.last_sequence.map(|sequence| sequence.get()),
+        last_timestamp: producer.last_timestamp.map(Timestamp::millis),
+        open_transaction: producer.open_since.map(|start| {
             let known = by_start.get(&start).cloned();
-            known.unwrap_or_else(|| unknown_transaction(start, it.id))
+            known.unwrap_or_else(|| unknown_transaction(start, producer.id))
         }),
     });
     Ok(PartitionProducers {

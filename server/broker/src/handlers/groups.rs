@@ -40,7 +40,8 @@ pub(crate) const VERSIONS: [(ApiKey, RangeInclusive<i16>); 14] = [
 const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) async fn handle(components: &Arc<Components>, context: &RequestContext, request: Request) -> Answer {
-    let (broker, coordinators) = (&components.broker, &components.coordinators);
+    let broker = &components.broker;
+    let coordinators = &components.coordinators;
     if let Err(reason) = check_enabled(broker, &request) {
         return super::refuse(&request, context, ErrorCode::UnsupportedVersion, &reason);
     }

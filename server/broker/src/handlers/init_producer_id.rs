@@ -16,9 +16,10 @@ use crate::components::Components;
 pub(crate) const VERSIONS: RangeInclusive<i16> = 0..=5;
 
 pub(crate) async fn handle(components: &Arc<Components>, request: &InitProducerIdRequest) -> Answer {
-    let drawn = match (request.producer_id < 0) == (request.producer_epoch < 0) {
-        true => components.new_producer_id().await,
-        false => Err(ErrorCode::InvalidRequest),
+    let drawn = if (request.producer_id < 0) == (request.producer_epoch < 0) {
+        components.new_producer_id().await
+    } else {
+        Err(ErrorCode::InvalidRequest)
     };
     let (code, producer_id, producer_epoch) = match drawn {
         Ok(id) => (ErrorCode::None, id.get(), 0),

@@ -102,7 +102,10 @@ pub(crate) async fn handle(
     for together in accepted.chunk_by(go_together) {
         append_in_order(components, together, &mut started);
     }
-    started.into_iter().map(|it| it.answer(&components.broker)).collect()
+    started
+        .into_iter()
+        .map(|produce| produce.answer(&components.broker))
+        .collect()
 }
 
 /// Checks each batch of a request and rejects those that must not reach a log.

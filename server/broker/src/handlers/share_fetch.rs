@@ -102,11 +102,12 @@ async fn answer(
     let key = (ids.0, ids.1, context.caller.principal.clone());
     let (group_id, member_id, has_session) = (&key.0, &key.1, !is_sessionless(&request.unknown_tagged_fields));
     let lately = Monotonic::from_start(broker.clock().monotonic().since_start().saturating_sub(STATE_AGE_MAX));
-    let partitions = match has_session {
-        true => components
+    let partitions = if has_session {
+        components
             .queues
-            .continue_session(broker, context, &key, request, is_fetch)?,
-        false => named(request).map(|it| (it.0, lately)).collect(),
+            .continue_session(broker, context, &key, request, is_fetch)?
+    } else {
+        named(request).map(|(partition, _)| (partition, lately)).collect()
     };
     let options = broker.group_options(group_id);
     let mut exchange = Exchange {
@@ -169,7 +170,8 @@ fn named(request: &ShareFetchRequest) -> impl Iterator<Item = (PartitionId, &Fet
 impl Exchange<'_> {
     /// Checks the caller's right each time, because a session outlives its request, and a fetch can wait for long.
     fn partition(&self, (topic_id, index): PartitionId) -> Result<Arc<Partition>, ErrorCode> {
-        let (broker, caller) = (&self.components.broker, &self.context.caller);
+        let broker = &self.components.broker;
+        let caller = &self.context.caller;
         let authorizer = broker.authorizer();
         if !authorizer.allows_all(caller) {
             let name = broker.view().name(topic_id).ok_or(ErrorCode::UnknownTopicId)?;

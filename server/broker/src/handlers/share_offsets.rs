@@ -48,7 +48,7 @@ pub(crate) async fn handle(components: &Arc<Components>, context: &RequestContex
     let group_id = match &request {
         Request::AlterShareGroupOffsets(it) => &it.group_id,
         Request::DeleteShareGroupOffsets(it) => &it.group_id,
-        Request::DescribeShareGroupOffsets(it) => return describe(components, context, &it.groups).await,
+        Request::DescribeShareGroupOffsets(request) => return describe(components, context, &request.groups).await,
         _ => return Answer::Close,
     };
     let changed = change(components, context, &request, group_id).await;
@@ -135,7 +135,8 @@ async fn describe(components: &Arc<Components>, context: &RequestContext, groups
 
 /// A topic that is unknown or denied has no id. A partition that was added to a topic starts at 0, although the group has yet to notice it.
 fn empty_rows(components: &Components, context: &RequestContext, asked: &AskedGroup) -> Result<Vec<Topic>, ErrorCode> {
-    let (view, authorizer) = (components.broker.view(), components.broker.authorizer());
+    let view = components.broker.view();
+    let authorizer = components.broker.authorizer();
     let mut known = components.coordinators.share_topics(&asked.group_id)?.topics;
     known.retain(|(id, name, indexes)| {
         view.name(*id).is_some()
@@ -182,7 +183,9 @@ fn empty_rows(components: &Components, context: &RequestContext, asked: &AskedGr
 }
 
 async fn fill(components: &Arc<Components>, group_id: &Text, topic: &mut Topic) {
-    let (id, name, view) = (topic.topic_id, &topic.topic_name, components.broker.view());
+    let id = topic.topic_id;
+    let name = &topic.topic_name;
+    let view = components.broker.view();
     let rows = Vec::from_iter(topic.partitions.iter_mut().filter(|it| it.error_code == 0));
     let requests = Vec::from_iter(
         rows.iter()

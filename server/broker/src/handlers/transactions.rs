@@ -33,7 +33,8 @@ const PATTERN_BYTES_MAX: usize = 64 * 1024;
 
 /// Also handles InitProducerId with a transactional id.
 pub(crate) async fn handle(components: &Arc<Components>, context: &RequestContext, request: Request) -> Answer {
-    let (broker, version) = (&components.broker, context.api_version);
+    let broker = &components.broker;
+    let version = context.api_version;
     let pattern = match &request {
         Request::AddOffsetsToTxn(request) => return add_offsets(components, context, request).await,
         Request::AddPartitionsToTxn(it) if it.v3_and_below_topics.iter().any(|it| is_internal(&it.name)) => {

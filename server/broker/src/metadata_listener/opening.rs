@@ -78,7 +78,9 @@ fn open_log(
     image: &Image,
     assigned: &Assigned<'_>,
 ) -> Result<PartitionLog<LogDisk>, LogDirectoriesError> {
-    let (broker, topic, name) = (&components.broker, assigned.topic, assigned.name());
+    let broker = &components.broker;
+    let topic = assigned.topic;
+    let name = assigned.name();
     let (directories, options, now) = (broker.directories(), assigned.log_options(broker), broker.clock().now());
     let log = match directories.open_settled(&name, topic.id, &options, now)? {
         Some(log) => log,
@@ -128,7 +130,9 @@ fn placement(broker: &Broker, partition: &PartitionImage) -> Placement {
 /// Locates the log of a leaderless local partition. Its directory may be offline, or the log may be in another
 /// directory.
 pub(super) fn look_for_leaderless(components: &Components, image: &Image, leaderless: &Assigned<'_>) {
-    let (broker, topic, index) = (&components.broker, leaderless.topic, leaderless.index);
+    let broker = &components.broker;
+    let topic = leaderless.topic;
+    let index = leaderless.index;
     let assigned = leaderless.partition.directory_of(broker.id());
     if !broker.directories().has_only(assigned) {
         match broker.directories().directory_of(&leaderless.name(), topic.id) {

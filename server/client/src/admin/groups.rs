@@ -183,7 +183,7 @@ impl Client {
     ) -> Result<BTreeSet<TopicPartition>, Error> {
         let assigned = group.members.iter().flat_map(|it| &it.assignment);
         let mut found: BTreeSet<_> = committed.keys().chain(assigned).cloned().collect();
-        let topics: BTreeSet<_> = committed.keys().map(|it| &it.topic).collect();
+        let topics: BTreeSet<_> = committed.keys().map(|partition| &partition.topic).collect();
         let mut others = Vec::new();
         for name in topics.into_iter().filter(|_| group.awaits_assignment()) {
             match self.describe_topic(context, name).await {
@@ -193,7 +193,7 @@ impl Client {
         }
         others.retain(|it| !found.contains(it));
         let bounds = |spec| {
-            let specs: BTreeMap<_, _> = others.iter().map(|it| (it.clone(), spec)).collect();
+            let specs: BTreeMap<_, _> = others.iter().map(|partition| (partition.clone(), spec)).collect();
             async move {
                 self.list_available_offsets(context, &specs, Isolation::ReadUncommitted)
                     .await

@@ -190,7 +190,7 @@ impl ClusterState {
             return None;
         }
         found.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
-        let held: BTreeSet<TopicPartition> = found.iter().map(|(_, it)| it.partition.clone()).collect();
+        let held: BTreeSet<TopicPartition> = found.iter().map(|(_, open)| open.partition.clone()).collect();
         let mut partitions: Vec<TopicPartition> = held.into_iter().collect();
         sort_for_reports(&mut partitions);
         let mut detail = match partitions.len() {

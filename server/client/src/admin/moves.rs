@@ -131,7 +131,7 @@ impl Client {
         moves: &[Move],
         report: impl Fn(usize),
     ) -> Result<(), Error> {
-        let awaited: BTreeSet<&TopicPartition> = moves.iter().map(|it| &it.partition).collect();
+        let awaited: BTreeSet<&TopicPartition> = moves.iter().map(|planned| &planned.partition).collect();
         let mut reported = 0;
         loop {
             let running = self.list_moves(context).await?;

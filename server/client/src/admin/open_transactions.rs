@@ -243,7 +243,10 @@ impl Client {
             .await
             .ok()?;
         let described = self.describe_listed_transactions(&context, &list.transactions).await;
-        let described: BTreeMap<_, _> = described.into_iter().map(|it| (it.producer_id, it)).collect();
+        let described: BTreeMap<_, _> = described
+            .into_iter()
+            .map(|described| (described.producer_id, described))
+            .collect();
         Some(Owners {
             is_complete: list.is_complete && described.len() == list.transactions.len(),
             described,
@@ -423,7 +426,7 @@ fn without_coordinator(transactions: &[OpenTransaction]) -> Vec<TopicPartition> 
     let doubtful = transactions
         .iter()
         .filter(|it| !matches!(it.status, TransactionStatus::Coordinated { .. }));
-    let partitions: BTreeSet<TopicPartition> = doubtful.map(|it| it.partition.clone()).collect();
+    let partitions: BTreeSet<TopicPartition> = doubtful.map(|open| open.partition.clone()).collect();
     partitions.into_iter().collect()
 }
 

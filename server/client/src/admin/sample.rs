@@ -238,7 +238,7 @@ async fn sample_broker(mut session: Session, id: BrokerId, led: Vec<TopicPartiti
     let report = report(&mut session).await;
     let mut part = ClusterSample {
         has_older_release: report.as_ref().is_some_and(|(_, has_faults)| !has_faults),
-        reports: report.map(|(it, _)| (id, it)).into_iter().collect(),
+        reports: report.map(|(report, _)| (id, report)).into_iter().collect(),
         starts: probe_offsets(&mut session, &led, OffsetSpec::Earliest, Isolation::ReadUncommitted).await,
         ends: probe_offsets(&mut session, &led, OffsetSpec::Latest, Isolation::ReadUncommitted).await,
         ..ClusterSample::default()
@@ -375,7 +375,7 @@ async fn descriptions(session: &mut Session, listed: &[ListedGroup]) -> BTreeMap
         let rows = response.groups.iter().filter(|row| row.error_code == 0);
         found.extend(rows.filter_map(|row| Some(consumer_group(&GroupId::new(&row.group_id)?, row))));
     }
-    found.into_iter().map(|it| (it.id.clone(), it)).collect()
+    found.into_iter().map(|group| (group.id.clone(), group)).collect()
 }
 
 fn is_classic(group: &ListedGroup) -> bool {

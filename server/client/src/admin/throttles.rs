@@ -60,7 +60,7 @@ impl Client {
             .await?;
         throttled.retain(|_, values| !values.is_empty());
         let mut done = moves.map_or(topics, |moves| {
-            moves.iter().map(|it| it.partition.topic.clone()).collect()
+            moves.iter().map(|planned| planned.partition.topic.clone()).collect()
         });
         for (name, _) in state.partitions.iter().filter(|(_, partition)| partition.is_moving()) {
             done.remove(&name.topic);
@@ -101,7 +101,7 @@ fn unset(keys: [&str; 2]) -> [ConfigChange; 2] {
 /// The sending and the receiving replicas of each topic in `moves`, including those of its earlier moves. A list
 /// that is too long for a configuration value becomes `*`.
 fn throttled_replicas(state: &ClusterState, moves: &[Move]) -> BTreeMap<TopicName, [String; 2]> {
-    let planned: BTreeMap<_, _> = moves.iter().map(|it| (&it.partition, &it.to)).collect();
+    let planned: BTreeMap<_, _> = moves.iter().map(|planned| (&planned.partition, &planned.to)).collect();
     let mut lists: BTreeMap<&TopicName, [Vec<String>; 2]> = moves
         .iter()
         .map(|it| (&it.partition.topic, Default::default()))

@@ -83,10 +83,8 @@ pub(super) fn read_new_right(given: &Right) -> Result<security::Right, Problem> 
 }
 
 fn read_right(given: &Right) -> Result<security::Right, Problem> {
-    let (resource_type, operation) = (
-        resource_type(&given.resource_type)?,
-        code_of(&OPERATIONS, &given.operation),
-    );
+    let resource_type = resource_type(&given.resource_type)?;
+    let operation = code_of(&OPERATIONS, &given.operation);
     let is_cluster = resource_type == CLUSTER && given.name.is_empty();
     Ok(security::Right {
         resource_type,

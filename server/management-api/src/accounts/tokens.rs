@@ -38,7 +38,10 @@ fn show_token(gateway: &Shared, stored: &Stored) -> Token {
         },
         created_at_ms: stored.created_at_ms,
         expires_at_ms: stored.expires_at_ms,
-        rights: stored.rights.as_ref().map(|it| it.iter().map(show_right).collect()),
+        rights: stored
+            .rights
+            .as_ref()
+            .map(|rights| rights.iter().map(show_right).collect()),
         token: None,
     }
 }
@@ -57,11 +60,11 @@ fn read_request(wanted: CreateToken) -> Result<NewToken, Problem> {
     if wanted
         .rights
         .as_ref()
-        .is_some_and(|it| !(1..=RIGHTS_MAX).contains(&it.len()))
+        .is_some_and(|rights| !(1..=RIGHTS_MAX).contains(&rights.len()))
     {
         return Err(Problem::field("rights", format!("must have 1 to {RIGHTS_MAX} entries")));
     }
-    let rights = wanted.rights.map(|it| it.iter().map(read_new_right).collect());
+    let rights = wanted.rights.map(|rights| rights.iter().map(read_new_right).collect());
     Ok(NewToken {
         kind: Kind::Api,
         name: wanted.name,
@@ -85,7 +88,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(caller): Caller)
         visible(&gateway, &caller)
             .await?
             .iter()
-            .map(|it| show_token(&gateway, it)),
+            .map(|stored| show_token(&gateway, stored)),
     );
     tokens.sort_by_key(|it| -it.created_at_ms);
     Ok(Json(Tokens { tokens }))
@@ -108,7 +111,8 @@ pub(crate) async fn create(
     proof: Option<Extension<Proof>>,
     body: SmallBody,
 ) -> Result<Response, Problem> {
-    let (wanted, proof) = (read_request(body.parse()?)?, proof.as_deref());
+    let wanted = read_request(body.parse()?)?;
+    let proof = proof.as_deref();
     gateway.authenticator.require_logins()?;
     if caller.principal.is_anonymous() {
         return Err(unauthenticated(

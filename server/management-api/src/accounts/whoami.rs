@@ -106,7 +106,7 @@ pub(crate) async fn whoami(
         token_rights: caller
             .limit
             .as_ref()
-            .map(|it| it.rights().iter().map(show_right).collect()),
+            .map(|limit| limit.rights().iter().map(show_right).collect()),
         operations: allowed.filter_map(|it| name_of(&OPERATIONS, it.code())).collect(),
     }))
 }

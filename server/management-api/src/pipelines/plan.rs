@@ -44,12 +44,12 @@ pub(super) fn show_plan(plan: Plan) -> PipelinePlan {
 }
 
 fn read_module(module: NewModule) -> Result<ModuleInfo, Problem> {
-    let world = World::ALL.into_iter().find(|it| it.name() == module.world);
-    let parameters = module.parameters.into_iter().map(|it| Parameter {
-        name: it.name,
-        doc: it.doc,
-        fallback: it.default,
-        required: it.required,
+    let world = World::ALL.into_iter().find(|world| world.name() == module.world);
+    let parameters = module.parameters.into_iter().map(|parameter| Parameter {
+        name: parameter.name,
+        doc: parameter.doc,
+        fallback: parameter.default,
+        required: parameter.required,
         secret: false,
     });
     Ok(ModuleInfo {

@@ -24,8 +24,8 @@ pub(super) fn show_summary(status: &pipeline_status::PipelineStatus) -> Pipeline
         name: status.name.to_string(),
         version: record.version,
         state: worst_state(status),
-        lag: status.lag().map(|it| it.records),
-        lag_is_exact: status.lag().is_some_and(|it| it.is_exact),
+        lag: status.lag().map(|lag| lag.records),
+        lag_is_exact: status.lag().is_some_and(|lag| lag.is_exact),
         from: record.from.to_string(),
         to: record.to.to_string(),
         guarantee: record.guarantee,
@@ -70,17 +70,18 @@ fn show_step(step: StepStatus<'_>) -> PipelineStep {
 }
 
 fn show_stage(stage: &StageStatus) -> PipelineProcessor {
-    let (deployed, steps) = (&stage.processor.deployed, stage.stage().and_then(Stage::step_range));
+    let deployed = &stage.processor.deployed;
+    let steps = stage.stage().and_then(Stage::step_range);
     let states = stage.processor.tasks.iter().map(TaskState::of);
     PipelineProcessor {
         name: deployed.name.to_string(),
         input: deployed.deployment.input.to_string(),
         state: state_of(stage),
-        lag: stage.lag().map(|it| it.records),
-        lag_is_exact: stage.lag().is_some_and(|it| it.is_exact),
+        lag: stage.lag().map(|lag| lag.records),
+        lag_is_exact: stage.lag().is_some_and(|lag| lag.is_exact),
         dead_letter_topic: deployed.name.dead_letter_topic().to_string(),
-        first_step: steps.as_ref().map(|it| *it.start()),
-        last_step: steps.as_ref().map(|it| *it.end()),
+        first_step: steps.as_ref().map(|steps| *steps.start()),
+        last_step: steps.as_ref().map(|steps| *steps.end()),
         restoring_tasks: states.filter(|state| *state == TaskState::Restoring).count(),
     }
 }
@@ -106,7 +107,7 @@ fn worst_state(status: &pipeline_status::PipelineStatus) -> ProcessorState {
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller) -> Json<Pipelines> {
     let mut pipelines = gateway.plugins.pipelines();
-    pipelines.retain(|it| gateway.allows(&context, Rule::Pipeline(Describe), it.name.as_str()));
+    pipelines.retain(|pipeline| gateway.allows(&context, Rule::Pipeline(Describe), pipeline.name.as_str()));
     let statuses = gateway.plugins.pipeline_statuses(pipelines).await;
     Json(Pipelines {
         pipelines: statuses.iter().map(show_summary).collect(),
@@ -129,7 +130,8 @@ pub(crate) async fn status(
     Caller(context): Caller,
     NamedPipeline(name): NamedPipeline,
 ) -> Result<Json<PipelineStatus>, Problem> {
-    let (mut found, mut transactions) = (gateway.plugins.pipeline_status(&name).await?, Vec::new());
+    let mut found = gateway.plugins.pipeline_status(&name).await?;
+    let mut transactions = Vec::new();
     for stage in &mut found.stages {
         gateway.hide_reasons(&context, &mut stage.processor);
         if transactions.is_empty()
@@ -138,21 +140,22 @@ pub(crate) async fn status(
             transactions.push(show_fault((Some(&stage.processor.deployed.name), warning)));
         }
     }
-    let (record, now) = (&found.record, now());
+    let record = &found.record;
+    let now = now();
     let warnings = found.warnings(now).into_iter().map(show_fault);
     Ok(Json(PipelineStatus {
         name: name.to_string(),
         version: record.version,
         state: worst_state(&found),
-        lag: found.lag().map(|it| it.records),
-        lag_is_exact: found.lag().is_some_and(|it| it.is_exact),
+        lag: found.lag().map(|lag| lag.records),
+        lag_is_exact: found.lag().is_some_and(|lag| lag.is_exact),
         from: record.from.to_string(),
         to: record.to.to_string(),
         guarantee: record.guarantee,
         owner: found
             .stages
             .iter()
-            .find_map(|it| Some(it.processor.deployed.deployment.owner.as_ref()?.principal())),
+            .find_map(|stage| Some(stage.processor.deployed.deployment.owner.as_ref()?.principal())),
         modules: record.modules.clone(),
         faults: found.faults(now).into_iter().map(show_fault).collect(),
         warnings: warnings.chain(transactions).collect(),

@@ -190,7 +190,7 @@ fn add_pair(comparison: &mut Comparison, pair: &Pair<'_>) {
     if *count <= EXAMPLES_MAX {
         let window = old.or(new).map(OutputRecord::window).unwrap_or_default();
         let [window_start, window_end] = window.map(|text| std::str::from_utf8(text?).ok()?.parse().ok());
-        let preview = |it: &OutputRecord| preview_row(&it.partition, &it.record);
+        let preview = |result: &OutputRecord| preview_row(&result.partition, &result.record);
         let headers = old.zip(new).into_iter().flat_map(|(old, new)| old.changed_headers(new));
         let text = |name: &Bytes| String::from_utf8_lossy(&name[..name.len().min(HEADER_NAME_BYTES_MAX)]).into_owned();
         comparison.examples.push(ResultDifference {

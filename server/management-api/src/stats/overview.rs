@@ -143,7 +143,7 @@ pub(crate) async fn overview(State(gateway): State<Gateway>) -> Result<Json<Over
         let lasting = faults
             .iter()
             .filter(|it| it.subject.kind == kind && it.severity != Severity::Recovering);
-        lasting.map(|it| &it.subject.name).collect::<BTreeSet<_>>().len()
+        lasting.map(|fault| &fault.subject.name).collect::<BTreeSet<_>>().len()
     };
     let topics = || stats.topics.by_name.values();
     Ok(Json(Overview {

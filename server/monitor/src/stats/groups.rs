@@ -175,7 +175,9 @@ impl Groups {
                 .map(|it| (it.partition.to_string(), (it.committed, it.next)))
                 .collect();
             let beyond_end = group.current.positions.iter().filter(|it| it.is_beyond_end);
-            group.beyond_end = beyond_end.map(|it| (it.partition.to_string(), it.committed)).collect();
+            group.beyond_end = beyond_end
+                .map(|row| (row.partition.to_string(), row.committed))
+                .collect();
             if group.current.members() > 0 || read > Some(0) {
                 group.active_at = Some(tick.now);
             }
@@ -229,7 +231,7 @@ impl Group {
         let Some(before) = &self.current.description else {
             return;
         };
-        let present: BTreeSet<&str> = after.members.iter().map(|it| it.id.as_str()).collect();
+        let present: BTreeSet<&str> = after.members.iter().map(|member| member.id.as_str()).collect();
         let cut = |text: &str| text[..text.floor_char_boundary(DEPARTED_NAME_BYTES_MAX)].to_owned();
         for member in before.members.iter().filter(|it| !present.contains(it.id.as_str())) {
             self.departed.truncate(DEPARTED_MAX - 1);
@@ -466,7 +468,7 @@ impl GroupFigures {
     fn list_topics(&mut self, found: &GroupSample, topics: &mut Topics) {
         let assigned = found.description.members.iter().flat_map(|it| &it.assignment);
         let partitions = found.committed.iter().map(|(partition, _)| partition).chain(assigned);
-        let names: BTreeSet<&TopicName> = partitions.map(|it| &it.topic).collect();
+        let names: BTreeSet<&TopicName> = partitions.map(|partition| &partition.topic).collect();
         self.topics = names.into_iter().cloned().collect();
         for name in &self.topics {
             if let Some(topic) = topics.by_name.get_mut(name.as_str()) {

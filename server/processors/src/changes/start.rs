@@ -36,7 +36,10 @@ pub(crate) async fn first_offsets(
         let mut partitions = topic.as_ref().map(partitions_of).unwrap_or_default();
         partitions.sort();
         partitions.truncate(STORED_OFFSETS_MAX);
-        let specs: BTreeMap<_, _> = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).collect();
+        let specs: BTreeMap<_, _> = partitions
+            .iter()
+            .map(|partition| (partition.clone(), OffsetSpec::Latest))
+            .collect();
         let client = &writer.plugins.client;
         let listed = client
             .list_available_offsets(writer.context, &specs, Isolation::ReadCommitted)

@@ -185,7 +185,7 @@ impl<'a> Redrive<'a> {
             return Ok(self.outcome);
         }
         if !self.copies.is_empty() {
-            let written: BTreeSet<_> = self.copies.iter().filter_map(|it| it.partition).collect();
+            let written: BTreeSet<_> = self.copies.iter().filter_map(|copy| copy.partition).collect();
             self.input.retain(|name, _| written.contains(&name.partition));
             self.intent.attempts.truncate(ATTEMPTS_MAX - 1);
             self.intent.attempts.push(ends(&self.input));

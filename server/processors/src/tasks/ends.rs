@@ -52,7 +52,7 @@ pub(crate) async fn high_watermarks(client: &Client, placement: &dyn Placement, 
 pub(super) async fn refresh_ends(parts: &TaskParts, tasks: &[Arc<TaskEntry>]) {
     let before = Vec::from_iter(tasks.iter().map(|task| task.ends()));
     let inputs = tasks.iter().flat_map(|task| &task.inputs);
-    let specs: BTreeMap<_, _> = inputs.map(|it| (it.clone(), OffsetSpec::Latest)).collect();
+    let specs: BTreeMap<_, _> = inputs.map(|input| (input.clone(), OffsetSpec::Latest)).collect();
     if specs.is_empty() {
         return;
     }

@@ -32,7 +32,8 @@ pub(super) async fn handle(
     follower: FollowerIdentity,
     request: &FetchRequest,
 ) -> Result<FetchResponse, ErrorCode> {
-    let (settings, clock) = (components.broker.settings(), components.broker.clock());
+    let settings = components.broker.settings();
+    let clock = components.broker.clock();
     let mut session = components.sessions.take(follower.id, request)?;
     session.session.on_request(request, clock.monotonic())?;
     let asked = usize::try_from(request.max_bytes).unwrap_or(0);
@@ -90,7 +91,8 @@ impl Reading {
 }
 
 fn read_partition(components: &Components, fetch: &FollowerFetch, read: &SessionRead) -> Option<(Fetched, bool)> {
-    let (broker, throttle) = (&components.broker, &components.sessions.throttle);
+    let broker = &components.broker;
+    let throttle = &components.sessions.throttle;
     let partition = match broker.replica(TopicKey::Id(read.key.0), read.key.1.get()) {
         Ok(partition) => partition,
         Err(refusal) => return Some((Fetched::Refused(refusal.code), false)),

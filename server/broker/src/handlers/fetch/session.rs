@@ -20,7 +20,8 @@ pub(super) async fn handle(
     mut session: ConsumerSession,
     request: FetchRequest,
 ) -> Result<Answer, ErrorCode> {
-    let (broker, deadline) = (&components.broker, deadline_of(&request));
+    let broker = &components.broker;
+    let deadline = deadline_of(&request);
     let (fetch, mut found) = loop {
         // Without a lease, the broker may have been replaced as a leader, and no partition would notice.
         let topics = session.due(!broker.has_lease(), broker.clock().monotonic());

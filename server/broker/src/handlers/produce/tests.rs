@@ -175,7 +175,13 @@ async fn no_batch_overtakes_a_refused_one_when_the_producer_expires_in_between()
         state.in_sync_min = in_sync_min;
         partition.assign(state, components.broker.clock().monotonic());
     };
-    let expire = || partition.with_replica(|it| it.log_mut().remove_expired_producers(components.broker.clock().now()));
+    let expire = || {
+        partition.with_replica(|replica| {
+            replica
+                .log_mut()
+                .remove_expired_producers(components.broker.clock().now())
+        })
+    };
     assert_eq!(send(&components, ACKS_ALL, &[0]).await, [Ok(0)]);
     require(2);
     assert_eq!(

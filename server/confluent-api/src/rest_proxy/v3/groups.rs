@@ -163,8 +163,13 @@ async fn measure<'a>(
     let mut partitions = client.group_partitions(context, group, &offsets).await?;
     partitions.retain(|it| !offsets.is_empty() && only.as_ref().is_none_or(|only| it == only));
     let uncommitted = partitions.iter().filter(|it| !offsets.contains_key(*it));
-    let starts = uncommitted.map(|it| (it.clone(), OffsetSpec::Earliest)).collect();
-    let ends = partitions.iter().map(|it| (it.clone(), OffsetSpec::Latest)).collect();
+    let starts = uncommitted
+        .map(|partition| (partition.clone(), OffsetSpec::Earliest))
+        .collect();
+    let ends = partitions
+        .iter()
+        .map(|partition| (partition.clone(), OffsetSpec::Latest))
+        .collect();
     let mut starts = client
         .list_available_offsets(context, &starts, Isolation::ReadUncommitted)
         .await;

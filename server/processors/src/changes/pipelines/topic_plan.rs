@@ -66,7 +66,7 @@ impl Planner<'_> {
             replication_factor: factor.and_then(|factor| u16::try_from(factor).ok()),
             configs: entries
                 .into_iter()
-                .filter_map(|it| Some((it.name, it.value?)))
+                .filter_map(|entry| Some((entry.name, entry.value?)))
                 .collect(),
         }))
     }
