@@ -1,5 +1,7 @@
 //! Tests the routes of all three HTTP crates together, on an in-memory node. This file has the behaviour common to all responses.
 
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
 mod coded_records;
 mod deployments;
 mod latest;
