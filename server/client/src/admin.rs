@@ -3,8 +3,7 @@
 //! Each call performs one operation and returns a typed result. Operations that are safe to repeat are retried on
 //! transient errors. An unknown topic or group fails immediately.
 //!
-//! `survey` collects the state of a cluster with Kafka's requests. The `health` rules and the `plan`s of moves are pure functions
-//! of that state.
+//! `survey` collects the state of a cluster with Kafka's requests. The crate `monitor` judges its health and plans moves from it.
 
 mod access;
 mod brokers;
@@ -14,7 +13,6 @@ mod configs;
 mod directories;
 mod elections;
 mod groups;
-mod health;
 mod http_listeners;
 mod kafka_cluster;
 mod moves;
@@ -22,7 +20,6 @@ mod new_topics;
 mod node_report;
 mod offsets;
 mod open_transactions;
-mod plan;
 mod probe;
 mod producers;
 mod quotas;
@@ -50,19 +47,20 @@ pub use configs::{
 pub use elections::{Elected, Election};
 pub use groups::{CommittedOffset, GroupDescription, GroupKind, GroupListing, GroupMemberDescription};
 pub use http_listeners::{FORWARDING_KEY_TAG, HttpAddress};
-pub use moves::MoveOptions;
+pub use moves::{Move, MoveOptions};
 pub use node_report::{NodeReport, Warning};
 pub use offsets::{ListedOffset, ListedOffsets, OffsetSpec};
 pub use open_transactions::{OpenTransaction, OpenTransactions, StableEnds, TransactionStatus};
-pub use plan::{Destination, Move};
 pub use producers::ActiveProducer;
 pub use quotas::{QuotaEntity, quota_entity, quota_names};
 pub use reported_faults::{FAULTS_TAG, encode_faults};
 pub use sample::{ClusterSample, Commit, GroupSample, Retention};
 pub use share_groups::ShareProgress;
+#[cfg(any(test, feature = "testing"))]
+pub use state::fixture;
 pub use state::{
     BrokerLoad, BrokerState, ClusterState, LogDirectory, NodeSettings, PartitionState, Quorum, QuorumAccess,
-    QuorumMember, ReplicaLog, Selection,
+    QuorumMember, ReplicaLog, Selection, except, refusal,
 };
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{Outcome, TransactionAbort, TransactionDescription, TransactionList, TransactionListing};

@@ -120,7 +120,7 @@ pub(crate) async fn health(
     let faults = tokio::select! {
         biased;
         fault = gateway.plugins.disconnected() => vec![fault],
-        state = survey(&gateway, &context) => state?.faults(),
+        state = survey(&gateway, &context) => monitor::health::faults(&state?),
     };
     Ok(Json(cluster_health(faults)))
 }

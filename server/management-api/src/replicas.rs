@@ -4,13 +4,14 @@ use api::cluster::{LeaderElections, PartitionMoves};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use client::admin::{Destination, Election, MoveOptions, Selection};
+use client::admin::{Election, MoveOptions, Selection};
 use gateway::Gateway;
 use gateway::bodies::SmallBody;
 use gateway::problem::Problem;
 use gateway::routes::parameters::{Caller, NamedNode, Parameters, topic_name};
 use model::{BrokerId, PartitionIndex};
 use monitor::cluster_documents::{leader_elections, partition_moves};
+use monitor::moves::Destination;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
@@ -119,10 +120,7 @@ pub(crate) async fn start(
     };
     let selection = selection(&wanted.topic, wanted.partitions)?;
     let options = options(wanted.throttle, &how)?;
-    let moves = gateway
-        .client
-        .move_partitions(&context, &selection, &destination, options)
-        .await?;
+    let moves = monitor::moves::move_partitions(&gateway.client, &context, &selection, &destination, options).await?;
     Ok(Json(partition_moves(&moves)))
 }
 
@@ -186,10 +184,7 @@ pub(crate) async fn drain(
 ) -> Result<Json<PartitionMoves>, Problem> {
     let wanted: DrainBroker = body.parse()?;
     let options = options(wanted.throttle, &how)?;
-    let moves = gateway
-        .client
-        .drain(&context, id, wanted.reduce_replication, options)
-        .await?;
+    let moves = monitor::moves::drain(&gateway.client, &context, id, wanted.reduce_replication, options).await?;
     Ok(Json(partition_moves(&moves)))
 }
 

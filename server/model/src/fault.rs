@@ -1,7 +1,7 @@
 //! Something that needs an operator's attention, in a cluster, a processor or a pipeline.
 //!
 //! A new fault gets a row in `fault/code.rs` and in `docs/reference/faults.md`. The rule that finds it belongs to the crate that has the
-//! evidence, such as `client::admin::health` or `deployment::faults`.
+//! evidence, such as `monitor::health` or `deployment::faults`.
 
 mod code;
 

@@ -29,7 +29,7 @@ pub fn cluster_status(state: &ClusterState, with_partitions: bool) -> ClusterSta
         cluster_id: state.id.clone(),
         nodes: nodes.collect(),
         quorum: state.quorum.as_ref().map(quorum_status),
-        faults: cluster_health(state.faults()).faults,
+        faults: cluster_health(crate::health::faults(state)).faults,
         topics: with_partitions.then(|| topics(state)),
     }
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
-use client::admin::{Destination, Move, MoveOptions, Selection};
+use client::admin::{Move, MoveOptions, Selection};
 use model::{BrokerId, PartitionIndex, TopicName};
 use monitor::cluster_documents::partition_moves;
+use monitor::moves::Destination;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -104,10 +105,14 @@ pub(super) async fn start(session: &Session, args: MoveArgs) -> anyhow::Result<(
         Some(factor) => Destination::ReplicationFactor(factor.into()),
         None => Destination::Replicas(args.destination.replicas),
     };
-    let moves = session
-        .client
-        .move_partitions(&session.context, &selection, &destination, args.how.options())
-        .await?;
+    let moves = monitor::moves::move_partitions(
+        &session.client,
+        &session.context,
+        &selection,
+        &destination,
+        args.how.options(),
+    )
+    .await?;
     args.how.follow(session, &moves).await
 }
 
@@ -117,10 +122,7 @@ pub(super) async fn drain(session: &Session, args: DrainArgs) -> anyhow::Result<
         reduce_replication,
         how,
     } = args;
-    let moves = session
-        .client
-        .drain(&session.context, id, reduce_replication, how.options())
-        .await?;
+    let moves = monitor::moves::drain(&session.client, &session.context, id, reduce_replication, how.options()).await?;
     if how.dry_run {
         return how.follow(session, &moves).await;
     }

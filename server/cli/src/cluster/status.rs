@@ -38,7 +38,7 @@ pub(super) async fn describe(Session { client, context }: &Session, output: Outp
 
 pub(super) async fn health(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
     let state = client.cluster_state(context).await?;
-    let health = cluster_health(state.faults());
+    let health = cluster_health(monitor::health::faults(&state));
     // A closed pipe must not turn the exit code into success.
     ignore_closed_pipe(if output.is_json() {
         print_json(&json!(health))

@@ -65,7 +65,7 @@ async fn add(Session { client, context }: &Session, id: BrokerId) -> anyhow::Res
     if quorum.voters.len() == 2 {
         tell("warning: a quorum of two voters stops if either fails; add a third");
     }
-    for fault in client.cluster_state(context).await?.faults() {
+    for fault in monitor::health::faults(&client.cluster_state(context).await?) {
         if fault.code == FaultCode::StandaloneConfiguration {
             tell(&format!("warning: {} {}", fault.detail, fault.remedy));
         }

@@ -1,4 +1,4 @@
-//! Takes a broker out of service: drains it, then unregisters it.
+//! Takes a broker out of service: cordons it, and unregisters it once it is drained.
 //!
 //! A drained broker is cordoned (KIP-1066). The cluster metadata keeps that, so no controller gives it replicas again.
 
@@ -7,65 +7,11 @@ use protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 
 use super::answer_of;
 use super::configs::{ConfigChange, ConfigResource};
-use super::moves::MoveOptions;
-use super::plan::Move;
 use super::state::{ClusterState, refusal};
 use super::survey::CORDONED;
 use crate::{CallContext, Client, Error, Target};
 
 impl Client {
-    /// Cordons a broker, which may be down, and starts moving its replicas to the others. With `may_reduce`, a replica
-    /// that no other broker can take is dropped.
-    ///
-    /// # Errors
-    /// If the broker is unknown, a replica has nowhere to go or a move is refused. The cordon is undone then, or the
-    /// error says how to undo it. Moves that have started continue.
-    pub async fn drain(
-        &self,
-        context: &CallContext,
-        id: BrokerId,
-        may_reduce: bool,
-        options: MoveOptions,
-    ) -> Result<Vec<Move>, Error> {
-        let state = self.planning_state(context).await?;
-        let moves = state.plan_drain(id, may_reduce)?;
-        // A broker that was unregistered too early still has replicas to replace.
-        if moves.is_empty() {
-            state.broker(id)?;
-        }
-        if options.validate_only || !state.brokers.contains_key(&id) {
-            self.start_moves(context, &state, &moves, options).await?;
-            return Ok(moves);
-        }
-        let start = async {
-            self.cordon(context, &state, id, true).await?;
-            // Partitions may have been placed on it in the meantime.
-            let state = self.planning_state(context).await?;
-            let moves = state.plan_drain(id, may_reduce)?;
-            self.start_moves(context, &state, &moves, options).await?;
-            Ok(moves)
-        };
-        match start.await {
-            Ok(moves) => Ok(moves),
-            Err(error) => Err(self.abandon_drain(context, &state, id, error).await),
-        }
-    }
-
-    /// Undoes the cordon of a drain that failed to start, or adds to `error` how to do that.
-    async fn abandon_drain(&self, context: &CallContext, before: &ClusterState, id: BrokerId, error: Error) -> Error {
-        // The cordon of an earlier drain must stay. A broker that is down does not report whether it has one.
-        let was_open = before.settings.get(&id).is_some_and(|settings| !settings.cordoned);
-        if was_open && !error.leaves_outcome_open() && self.cordon(context, before, id, false).await.is_ok() {
-            return error;
-        }
-        let cause = error.message().map_or_else(|| error.to_string(), str::to_owned);
-        let reason = format!(
-            "{}; the broker may still be cordoned: drain it again, or run `millstream cluster undrain {id}`",
-            cause.trim_end_matches('.')
-        );
-        refusal(error.code(), format!("draining broker {id}"), &reason)
-    }
-
     /// Lets a drained broker take new replicas again. Moves that are under way continue.
     ///
     /// # Errors
@@ -111,7 +57,11 @@ impl Client {
         .await
     }
 
-    async fn cordon(
+    /// Sets or removes the cordon of a broker, which may be down.
+    ///
+    /// # Errors
+    /// An error from the controller or from [`Client::call`].
+    pub async fn cordon(
         &self,
         context: &CallContext,
         state: &ClusterState,

@@ -11,7 +11,6 @@ use protocol::messages::alter_partition_reassignments_request::{
 use protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 
 use super::answer_of;
-use super::plan::{Destination, Move};
 use super::probe::partition_from;
 use super::state::{ClusterState, Selection, except, refusal};
 use crate::retry::Retry;
@@ -24,6 +23,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a broker may take to show a move that the controller has completed.
 const VISIBLE_WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// A planned or running change of one partition's replicas.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Move {
+    pub partition: TopicPartition,
+    pub from: Vec<BrokerId>,
+    /// The preferred leader comes first.
+    pub to: Vec<BrokerId>,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MoveOptions {
     /// Each broker's limit for copying, in bytes per second. It stays until [`Client::clear_throttles`].
@@ -33,24 +41,6 @@ pub struct MoveOptions {
 }
 
 impl Client {
-    /// Starts moving partitions and returns the moves. Repeating the call is safe.
-    ///
-    /// # Errors
-    /// If a partition is unknown or the destination is impossible. If the controller refuses a move, others may have
-    /// started.
-    pub async fn move_partitions(
-        &self,
-        context: &CallContext,
-        selection: &Selection,
-        destination: &Destination,
-        options: MoveOptions,
-    ) -> Result<Vec<Move>, Error> {
-        let state = self.planning_state(context).await?;
-        let moves = state.plan_move(selection, destination)?;
-        self.start_moves(context, &state, &moves, options).await?;
-        Ok(moves)
-    }
-
     /// Starts moves that the caller has planned, sorted by partition.
     ///
     /// # Errors
@@ -60,7 +50,11 @@ impl Client {
             .await
     }
 
-    pub(super) async fn start_moves(
+    /// Like [`Client::start_planned_moves`], with a throttle. `state` is the one that the moves were planned on.
+    ///
+    /// # Errors
+    /// If the controller refuses the throttle or a move. Other moves may have started.
+    pub async fn start_moves(
         &self,
         context: &CallContext,
         state: &ClusterState,

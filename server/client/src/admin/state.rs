@@ -176,7 +176,8 @@ impl ClusterState {
     }
 
     /// A worker does not judge the controllers that its Kafka cluster hides from it.
-    pub(super) fn lacks_controller(&self) -> bool {
+    #[must_use]
+    pub fn lacks_controller(&self) -> bool {
         self.controller().is_none() && !(self.is_apache_kafka && self.quorum_access == QuorumAccess::Denied)
     }
 
@@ -202,7 +203,9 @@ impl ClusterState {
         self.settings.get(&id).is_some_and(|settings| settings.cordoned)
     }
 
-    pub(super) fn broker(&self, id: BrokerId) -> Result<&BrokerState, Error> {
+    /// # Errors
+    /// If the broker is not registered.
+    pub fn broker(&self, id: BrokerId) -> Result<&BrokerState, Error> {
         let unknown = || {
             refusal(
                 ErrorCode::ResourceNotFound,
@@ -214,7 +217,10 @@ impl ClusterState {
     }
 
     /// The selected partitions, each once.
-    pub(super) fn select(&self, selection: &Selection) -> Result<BTreeMap<&TopicPartition, &PartitionState>, Error> {
+    ///
+    /// # Errors
+    /// If the topic or a partition is unknown.
+    pub fn select(&self, selection: &Selection) -> Result<BTreeMap<&TopicPartition, &PartitionState>, Error> {
         let Selection { topic, partitions } = selection;
         let unknown = |what: String| {
             Error::refused(
@@ -248,16 +254,19 @@ impl ClusterState {
 
 impl PartitionState {
     /// The replicas before the move that is under way.
-    pub(super) fn original(&self) -> Vec<BrokerId> {
+    #[must_use]
+    pub fn original(&self) -> Vec<BrokerId> {
         except(&self.replicas, &self.adding)
     }
 
     /// The replicas after it.
-    pub(super) fn target(&self) -> Vec<BrokerId> {
+    #[must_use]
+    pub fn target(&self) -> Vec<BrokerId> {
         except(&self.replicas, &self.removing)
     }
 
-    pub(super) fn is_moving(&self) -> bool {
+    #[must_use]
+    pub fn is_moving(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 }
@@ -278,7 +287,8 @@ impl Quorum {
     }
 
     /// Whether the voter's node now runs with another disk.
-    pub(super) fn is_replaced(&self, voter: &QuorumMember) -> bool {
+    #[must_use]
+    pub fn is_replaced(&self, voter: &QuorumMember) -> bool {
         let observer = self.observer(voter.id).filter(|it| it.directory != voter.directory);
         observer.is_some_and(|it| voter.since_fetch.is_none() || it.since_fetch < voter.since_fetch)
     }
@@ -302,25 +312,30 @@ impl QuorumMember {
     }
 }
 
-pub(super) fn except(ids: &[BrokerId], excluded: &[BrokerId]) -> Vec<BrokerId> {
+#[must_use]
+pub fn except(ids: &[BrokerId], excluded: &[BrokerId]) -> Vec<BrokerId> {
     ids.iter().copied().filter(|id| !excluded.contains(id)).collect()
 }
 
 /// An operation that the client itself refuses.
-pub(super) fn refusal(code: ErrorCode, what: String, reason: &str) -> Error {
+#[must_use]
+pub fn refusal(code: ErrorCode, what: String, reason: &str) -> Error {
     Error::refused(code.code(), Some(reason), what)
 }
 
-#[cfg(test)]
-pub(super) mod fixture {
+/// States for tests.
+#[cfg(any(test, feature = "testing"))]
+pub mod fixture {
     use super::*;
 
-    pub(crate) fn ids(ids: &[i32]) -> Vec<BrokerId> {
+    #[must_use]
+    pub fn ids(ids: &[i32]) -> Vec<BrokerId> {
         ids.iter().copied().map(BrokerId::new).collect()
     }
 
     /// A healthy cluster with a broker and voter in each of `racks`, numbered from 1, and topic `t` with `replicas`.
-    pub(crate) fn cluster(racks: &str, replicas: &[&[i32]]) -> ClusterState {
+    #[must_use]
+    pub fn cluster(racks: &str, replicas: &[&[i32]]) -> ClusterState {
         let mut state = ClusterState::default();
         let mut voters = Vec::new();
         for (id, rack) in (1..).map(BrokerId::new).zip(racks.chars()) {
@@ -354,6 +369,7 @@ pub(super) mod fixture {
             observers: Vec::new(),
             listener: None,
         });
+        let topic = TopicName::new("t").expect("the name is valid");
         for (index, replicas) in (0..).zip(replicas) {
             let partition = PartitionState {
                 leader: Some(BrokerId::new(replicas[0])),
@@ -363,7 +379,7 @@ pub(super) mod fixture {
             };
             state
                 .partitions
-                .insert(crate::fake_node::partition("t", index), partition);
+                .insert(topic.partition(PartitionIndex::new(index)), partition);
         }
         state
     }

@@ -17,8 +17,7 @@ use tokio::task::JoinSet;
 
 use super::answer_of;
 use super::configs::ConfigResource;
-use super::moves::moves_from;
-use super::plan::Move;
+use super::moves::{Move, moves_from};
 use super::probe::{Session, Unanswered, Values, node_from, partition_from, values_from, values_request};
 use super::reported_faults::{FAULTS_TAG, decode_faults};
 use super::state::{
@@ -144,7 +143,10 @@ impl Client {
     }
 
     /// The state that a move is planned on. It waits for the controller, because a plan must know the moves under way.
-    pub(super) async fn planning_state(&self, context: &CallContext) -> Result<ClusterState, Error> {
+    ///
+    /// # Errors
+    /// If no broker or no controller answers.
+    pub async fn planning_state(&self, context: &CallContext) -> Result<ClusterState, Error> {
         let moves = self.list_moves(context).await?;
         let mut state = self.layout(context).await?;
         let reports = self.broker_reports(context, &state).await;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{BrokerId, TopicName};
 
 use super::configs::{CONFIG_TEXT_BYTES_MAX, ConfigChange, ConfigResource};
-use super::plan::Move;
+use super::moves::Move;
 use super::probe::{values_from, values_request};
 use super::state::{ClusterState, except};
 use crate::{CallContext, Client, Error, Target};

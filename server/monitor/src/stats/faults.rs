@@ -87,8 +87,7 @@ impl Faults {
         events: &mut Events,
         now: i64,
     ) {
-        let mut faults: Vec<Fault> = state
-            .faults()
+        let mut faults: Vec<Fault> = crate::health::faults(state)
             .into_iter()
             // Those are added below, each with its own code.
             .filter(|fault| fault.code != FaultCode::ProcessorFault)

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use client::admin::{
+    BrokerState, ClusterState, NodeSettings, OpenTransaction, PartitionState, Quorum, QuorumMember, TransactionStatus,
+    except,
+};
 use model::{BrokerId, Fault, FaultCode, TopicPartition};
-
-use super::open_transactions::{OpenTransaction, TransactionStatus};
-use super::state::{BrokerState, ClusterState, NodeSettings, PartitionState, Quorum, QuorumMember, except};
 
 /// A disk is full if less than a hundredth of it is free, and less than this.
 const FULL_BELOW_BYTES: u64 = 1 << 30;
@@ -29,271 +30,297 @@ const HANGING_TRANSACTION_REMEDY: &str = "If no coordinator knows a transaction,
 const LONG_TRANSACTION_REMEDY: &str = "Check the producer. The coordinator aborts the transaction at its timeout. To abort it \
     now and fence the producer, run `millstream transaction abort` with its transactional id.";
 
-impl ClusterState {
-    /// The faults, worst first. A healthy cluster has none.
-    #[must_use]
-    pub fn faults(&self) -> Vec<Fault> {
-        let mut faults = self.partition_faults();
-        for broker in self.brokers.values() {
-            if broker.fenced {
-                faults.push(self.fenced_fault(broker.node.id));
-            } else {
-                let is_full = self.full_disks().any(|fault| fault.nodes == [broker.node.id]);
-                let found = broker_faults(broker).into_iter();
-                faults.extend(found.filter(|fault| !is_full || fault.code != FaultCode::FullDisk));
-            }
+/// The faults, worst first. A healthy cluster has none.
+#[must_use]
+pub fn faults(state: &ClusterState) -> Vec<Fault> {
+    let mut faults = partition_faults(state);
+    for broker in state.brokers.values() {
+        if broker.fenced {
+            faults.push(fenced_fault(state, broker.node.id));
+        } else {
+            let is_full = full_disks(state).any(|fault| fault.nodes == [broker.node.id]);
+            let found = broker_faults(broker).into_iter();
+            faults.extend(found.filter(|fault| !is_full || fault.code != FaultCode::FullDisk));
         }
-        faults.extend(self.address_faults());
-        faults.extend(self.transaction_fault(FaultCode::HangingTransaction, HANGING_TRANSACTION_REMEDY));
-        faults.extend(self.transaction_fault(FaultCode::LongTransaction, LONG_TRANSACTION_REMEDY));
-        faults.extend(self.reported_faults.iter().cloned());
-        match &self.quorum {
-            Some(quorum) => {
-                for voter in quorum.voters.iter().filter(|voter| !self.is_fenced(voter.id)) {
-                    faults.extend(voter_fault(quorum, voter));
-                    faults.extend(
-                        self.settings
-                            .get(&voter.id)
-                            .and_then(|it| standalone_fault(quorum, voter, it)),
-                    );
-                }
-                faults.extend(self.missing_votes(quorum));
-            }
-            None if !self.lacks_controller() => {}
-            None => faults.push(self.no_quorum_fault()),
-        }
-        if self.is_apache_kafka {
-            // Kafka never founds a cluster by itself, and our cluster commands are not made for it.
-            faults.retain(|fault| fault.code != FaultCode::StandaloneConfiguration);
-            for fault in faults.iter_mut().filter(|it| it.remedy.contains("`millstream cluster")) {
+    }
+
+    faults.extend(address_faults(state));
+    for (code, remedy) in [
+        (FaultCode::HangingTransaction, HANGING_TRANSACTION_REMEDY),
+        (FaultCode::LongTransaction, LONG_TRANSACTION_REMEDY),
+    ] {
+        faults.extend(transaction_fault(state, code, remedy));
+    }
+    faults.extend(state.reported_faults.iter().cloned());
+
+    match &state.quorum {
+        Some(quorum) => faults.extend(quorum_faults(state, quorum)),
+        None if state.lacks_controller() => faults.push(no_quorum_fault(state)),
+        None => {}
+    }
+
+    if state.is_apache_kafka {
+        // Kafka never founds a cluster by itself, and our cluster commands are not made for it.
+        faults.retain(|fault| fault.code != FaultCode::StandaloneConfiguration);
+        for fault in &mut faults {
+            if fault.remedy.contains("`millstream cluster") {
                 KAFKA_REMEDY.clone_into(&mut fault.remedy);
             }
         }
-        faults.sort_by_key(|fault| fault.code);
-        faults
     }
 
-    fn no_quorum_fault(&self) -> Fault {
-        let mut stopped = Vec::from_iter(self.configured_voters());
-        stopped.retain(|id| self.brokers.contains_key(id) && !self.is_running(*id));
+    faults.sort_by_key(|fault| fault.code);
+    faults
+}
 
-        let detail =
-            "No active controller answers. Failed leaders are not replaced, and this report may be out of date.";
-        let remedy = "Start a majority of the voters, and check that all nodes reach their controller listeners. If a majority is \
-                      lost for good, stop a surviving controller and run `millstream cluster recover --config FILE` there.";
-        Fault::of_cluster(FaultCode::NoQuorum, detail.to_owned(), remedy).caused_by(&stopped)
+fn quorum_faults(state: &ClusterState, quorum: &Quorum) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for voter in quorum.voters.iter().filter(|voter| !is_fenced(state, voter.id)) {
+        faults.extend(voter_fault(quorum, voter));
+        if let Some(settings) = state.settings.get(&voter.id) {
+            faults.extend(standalone_fault(quorum, voter, settings));
+        }
     }
 
-    /// The directories that take no records, as their brokers report them.
-    fn full_disks(&self) -> impl Iterator<Item = &Fault> {
-        self.reported_faults
+    faults.extend(missing_votes(state, quorum));
+    faults
+}
+
+fn no_quorum_fault(state: &ClusterState) -> Fault {
+    let mut stopped = Vec::from_iter(state.configured_voters());
+    stopped.retain(|id| state.brokers.contains_key(id) && !state.is_running(*id));
+
+    let detail = "No active controller answers. Failed leaders are not replaced, and this report may be out of date.";
+    let remedy = "Start a majority of the voters, and check that all nodes reach their controller listeners. If a majority is \
+                  lost for good, stop a surviving controller and run `millstream cluster recover --config FILE` there.";
+    Fault::of_cluster(FaultCode::NoQuorum, detail.to_owned(), remedy).caused_by(&stopped)
+}
+
+/// The directories that take no records, as their brokers report them.
+fn full_disks(state: &ClusterState) -> impl Iterator<Item = &Fault> {
+    state
+        .reported_faults
+        .iter()
+        .filter(|fault| fault.code == FaultCode::FullDisk)
+}
+
+fn is_led_on_full_disk(state: &ClusterState, name: &TopicPartition) -> bool {
+    full_disks(state).any(|fault| fault.partitions.contains(name))
+}
+
+fn is_fenced(state: &ClusterState, id: BrokerId) -> bool {
+    state.brokers.get(&id).is_some_and(|broker| broker.fenced)
+}
+
+/// A quorum of fewer than three voters survives no failure, although its controllers might.
+fn missing_votes(state: &ClusterState, quorum: &Quorum) -> Vec<Fault> {
+    let controllers = state.settings.iter().filter(|(_, settings)| settings.is_controller);
+    let without_vote = controllers.map(|(id, _)| *id).filter(|id| quorum.voter(*id).is_none());
+    let running: Vec<BrokerId> = without_vote.filter(|id| state.is_running(*id)).collect();
+    if quorum.voters.len() >= FAULT_TOLERANT_VOTERS || quorum.voters.len() + running.len() < FAULT_TOLERANT_VOTERS {
+        return Vec::new();
+    }
+    let faults = running.into_iter().map(|id| {
+        let detail = format!("Controller {id} has no vote, so the cluster stops if one voter fails.");
+        let remedy = format!("Run `millstream cluster voters add {id}`.");
+        Fault::of_cluster(FaultCode::ReplacedVoter, detail, remedy).caused_by(&[id])
+    });
+    faults.collect()
+}
+
+/// A node that is down, with its consequences for the partitions and the quorum.
+fn fenced_fault(state: &ClusterState, id: BrokerId) -> Fault {
+    let hosted = || {
+        state
+            .partitions
             .iter()
-            .filter(|fault| fault.code == FaultCode::FullDisk)
+            .filter(|(_, partition)| partition.replicas.contains(&id))
+    };
+    let failing = hosted().filter(|(name, partition)| {
+        is_led_on_full_disk(state, name) || diagnose(state, partition).is_some_and(|(code, _)| code.is_outage())
+    });
+    let mut partitions: Vec<TopicPartition> = hosted().map(|(name, _)| name.clone()).collect();
+    sort_for_reports(&mut partitions);
+
+    let mut detail = format!("Broker {id} is fenced: it is stopped, starting, or cut off from the controller.");
+    match (partitions.len(), failing.count()) {
+        (0, _) => {}
+        (count, 0) => detail += &format!(" {} a replica. Reads and writes still work.", lack(count)),
+        (count, failing) => detail += &format!(" {} a replica. Writes fail on {failing} of them.", lack(count)),
+    }
+    if let Some(quorum) = &state.quorum
+        && quorum.voter(id).is_some_and(QuorumMember::is_lagging)
+    {
+        let voting = quorum.voters.iter().filter(|voter| !voter.is_lagging()).count();
+        detail += &format!(" The quorum works with {voting} of {} voters.", quorum.voters.len());
     }
 
-    fn is_led_on_full_disk(&self, name: &TopicPartition) -> bool {
-        self.full_disks().any(|fault| fault.partitions.contains(name))
+    let mut commands = Vec::new();
+    if state.quorum.as_ref().is_some_and(|quorum| quorum.voter(id).is_some()) {
+        commands.push(format!("`millstream cluster voters remove {id}`"));
+    }
+    let takes_replicas = |other: &&BrokerId| !is_fenced(state, **other) && !state.is_cordoned(**other);
+    let remaining = state.brokers.keys().filter(takes_replicas).count();
+    if hosted().any(|(_, partition)| partition.target().len() > remaining) {
+        commands.push(format!("`millstream cluster drain {id} --reduce-replication --wait`"));
+    } else if !partitions.is_empty() {
+        commands.push(format!("`millstream cluster drain {id} --wait`"));
+    }
+    commands.push(format!("`millstream cluster unregister {id}`"));
+
+    let mut remedy = "Start it. If it exits, its server log says why.".to_owned();
+    // These steps need a controller, and a leader to copy each partition from.
+    if state.quorum.is_some() && hosted().all(|(_, partition)| partition.leader.is_some()) {
+        remedy += &format!(
+            " If its disk is lost, start an empty node with node.id={id}. To go on without it, run {}.",
+            commands.join(", then ")
+        );
+    }
+    Fault::of_cluster(FaultCode::FencedBroker, detail, remedy)
+        .caused_by(&[id])
+        .affecting(partitions)
+}
+
+/// One fault for each address that several running brokers advertise.
+fn address_faults(state: &ClusterState) -> Vec<Fault> {
+    let mut advertisers: BTreeMap<String, Vec<BrokerId>> = BTreeMap::new();
+    for broker in state.brokers.values().filter(|broker| !broker.fenced) {
+        let address = broker.node.address().to_ascii_lowercase();
+        advertisers.entry(address).or_default().push(broker.node.id);
     }
 
-    fn is_fenced(&self, id: BrokerId) -> bool {
-        self.brokers.get(&id).is_some_and(|broker| broker.fenced)
+    let shared = advertisers.into_iter().filter(|(_, ids)| ids.len() > 1);
+    let faults = shared.map(|(address, ids)| {
+        let detail = format!(
+            "The address {address} is advertised by {}. Clients and followers reach at most one of them.",
+            brokers(&ids)
+        );
+        let remedy = "Set advertised.listeners on each broker to an address of its own, and restart it.";
+        Fault::of_cluster(FaultCode::DuplicateAddress, detail, remedy).caused_by(&ids)
+    });
+    faults.collect()
+}
+
+/// One fault for all transactions of a kind. It names the oldest ones.
+fn transaction_fault(state: &ClusterState, code: FaultCode, remedy: &str) -> Option<Fault> {
+    let mut found: Vec<(Duration, &OpenTransaction)> = Vec::new();
+    for transaction in &state.open_transactions {
+        let judged = judge_transaction(&transaction.status).filter(|(its_code, _)| *its_code == code);
+        found.extend(judged.map(|(_, age)| (age, transaction)));
+    }
+    if found.is_empty() {
+        return None;
     }
 
-    /// A quorum of fewer than three voters survives no failure, although its controllers might.
-    fn missing_votes(&self, quorum: &Quorum) -> Vec<Fault> {
-        let controllers = self.settings.iter().filter(|(_, it)| it.is_controller);
-        let without_vote = controllers.map(|(id, _)| *id).filter(|id| quorum.voter(*id).is_none());
-        let running: Vec<BrokerId> = without_vote.filter(|id| self.is_running(*id)).collect();
-        if quorum.voters.len() >= FAULT_TOLERANT_VOTERS || quorum.voters.len() + running.len() < FAULT_TOLERANT_VOTERS {
-            return Vec::new();
+    found.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
+    let held: BTreeSet<TopicPartition> = found.iter().map(|(_, open)| open.partition.clone()).collect();
+    let mut partitions: Vec<TopicPartition> = held.into_iter().collect();
+    sort_for_reports(&mut partitions);
+
+    let mut detail = match partitions.len() {
+        1 => "Consumers with read_committed cannot read on in 1 partition.".to_owned(),
+        count => format!("Consumers with read_committed cannot read on in {count} partitions."),
+    };
+    for (_, transaction) in found.iter().take(TRANSACTIONS_NAMED_MAX) {
+        detail += &format!(" {}", transaction_detail(transaction));
+    }
+    Some(Fault::of_cluster(code, detail, remedy).affecting(partitions))
+}
+
+/// One fault for each kind, with all its partitions.
+fn partition_faults(state: &ClusterState) -> Vec<Fault> {
+    let mut found: BTreeMap<FaultCode, (BTreeSet<BrokerId>, Vec<TopicPartition>)> = BTreeMap::new();
+    for (name, partition) in &state.partitions {
+        if let Some((code, missing)) = diagnose(state, partition) {
+            // The fault of a fenced broker includes the replicas that are missing because of it.
+            if code == FaultCode::UnderReplicatedPartitions && missing.iter().all(|id| is_fenced(state, *id)) {
+                continue;
+            }
+            let (nodes, partitions) = found.entry(code).or_default();
+            nodes.extend(missing);
+            partitions.push(name.clone());
         }
-        let faults = running.into_iter().map(|id| {
-            let detail = format!("Controller {id} has no vote, so the cluster stops if one voter fails.");
-            let remedy = format!("Run `millstream cluster voters add {id}`.");
-            Fault::of_cluster(FaultCode::ReplacedVoter, detail, remedy).caused_by(&[id])
-        });
-        faults.collect()
     }
 
-    /// A node that is down, with its consequences for the partitions and the quorum.
-    fn fenced_fault(&self, id: BrokerId) -> Fault {
-        let hosted = || self.partitions.iter().filter(|(_, it)| it.replicas.contains(&id));
-        let failing = hosted().filter(|(name, partition)| {
-            self.is_led_on_full_disk(name) || self.diagnose(partition).is_some_and(|(code, _)| code.is_outage())
-        });
-        let mut partitions: Vec<TopicPartition> = hosted().map(|(name, _)| name.clone()).collect();
+    let faults = found.into_iter().map(|(code, (nodes, mut partitions))| {
         sort_for_reports(&mut partitions);
-        let mut detail = format!("Broker {id} is fenced: it is stopped, starting, or cut off from the controller.");
-        match (partitions.len(), failing.count()) {
-            (0, _) => {}
-            (count, 0) => detail += &format!(" {} a replica. Reads and writes still work.", lack(count)),
-            (count, failing) => detail += &format!(" {} a replica. Writes fail on {failing} of them.", lack(count)),
-        }
-        if let Some(quorum) = &self.quorum
-            && quorum.voter(id).is_some_and(QuorumMember::is_lagging)
-        {
-            let voting = quorum.voters.iter().filter(|voter| !voter.is_lagging()).count();
-            detail += &format!(" The quorum works with {voting} of {} voters.", quorum.voters.len());
-        }
-        let mut commands = Vec::new();
-        if self.quorum.as_ref().is_some_and(|quorum| quorum.voter(id).is_some()) {
-            commands.push(format!("`millstream cluster voters remove {id}`"));
-        }
-        let takes_replicas = |other: &&BrokerId| !self.is_fenced(**other) && !self.is_cordoned(**other);
-        let remaining = self.brokers.keys().filter(takes_replicas).count();
-        if hosted().any(|(_, it)| it.target().len() > remaining) {
-            commands.push(format!("`millstream cluster drain {id} --reduce-replication --wait`"));
-        } else if !partitions.is_empty() {
-            commands.push(format!("`millstream cluster drain {id} --wait`"));
-        }
-        commands.push(format!("`millstream cluster unregister {id}`"));
-        let mut remedy = "Start it. If it exits, its server log says why.".to_owned();
-        // These steps need a controller, and a leader to copy each partition from.
-        if self.quorum.is_some() && hosted().all(|(_, it)| it.leader.is_some()) {
-            remedy += &format!(
-                " If its disk is lost, start an empty node with node.id={id}. To go on without it, run {}.",
-                commands.join(", then ")
-            );
-        }
-        Fault::of_cluster(FaultCode::FencedBroker, detail, remedy)
-            .caused_by(&[id])
-            .affecting(partitions)
-    }
-
-    /// One fault for each address that several running brokers advertise.
-    fn address_faults(&self) -> Vec<Fault> {
-        let mut advertisers: BTreeMap<String, Vec<BrokerId>> = BTreeMap::new();
-        for broker in self.brokers.values().filter(|broker| !broker.fenced) {
-            let address = broker.node.address().to_ascii_lowercase();
-            advertisers.entry(address).or_default().push(broker.node.id);
-        }
-        let shared = advertisers.into_iter().filter(|(_, ids)| ids.len() > 1);
-        let faults = shared.map(|(address, ids)| {
-            let detail = format!(
-                "The address {address} is advertised by {}. Clients and followers reach at most one of them.",
-                brokers(&ids)
-            );
-            let remedy = "Set advertised.listeners on each broker to an address of its own, and restart it.";
-            Fault::of_cluster(FaultCode::DuplicateAddress, detail, remedy).caused_by(&ids)
-        });
-        faults.collect()
-    }
-
-    /// One fault for all transactions of a kind. It names the oldest ones.
-    fn transaction_fault(&self, code: FaultCode, remedy: &str) -> Option<Fault> {
-        let mut found: Vec<(Duration, &OpenTransaction)> = Vec::new();
-        for transaction in &self.open_transactions {
-            let judged = judge_transaction(&transaction.status).filter(|(its_code, _)| *its_code == code);
-            found.extend(judged.map(|(_, age)| (age, transaction)));
-        }
-        if found.is_empty() {
-            return None;
-        }
-        found.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
-        let held: BTreeSet<TopicPartition> = found.iter().map(|(_, open)| open.partition.clone()).collect();
-        let mut partitions: Vec<TopicPartition> = held.into_iter().collect();
-        sort_for_reports(&mut partitions);
-        let mut detail = match partitions.len() {
-            1 => "Consumers with read_committed cannot read on in 1 partition.".to_owned(),
-            count => format!("Consumers with read_committed cannot read on in {count} partitions."),
+        let nodes: Vec<BrokerId> = nodes.into_iter().collect();
+        let subject = match partitions.len() {
+            1 => "1 partition is".to_owned(),
+            count => format!("{count} partitions are"),
         };
-        for (_, transaction) in found.iter().take(TRANSACTIONS_NAMED_MAX) {
-            detail += &format!(" {}", transaction_detail(transaction));
-        }
-        Some(Fault::of_cluster(code, detail, remedy).affecting(partitions))
-    }
+        let condition = match code {
+            FaultCode::OfflinePartitions => "offline, so reads and writes fail. Acknowledged records may be only on",
+            FaultCode::UnderMinIsrPartitions => {
+                "below min.insync.replicas, so writes with acks=all fail and reads can lack the latest records. \
+                 Replicas are out of sync on"
+            }
+            _ if partitions.iter().any(|name| is_led_on_full_disk(state, name)) => {
+                "under-replicated. Replicas are out of sync on"
+            }
+            _ => "under-replicated. Reads and writes still work. Replicas are out of sync on",
+        };
+        let detail = format!("{subject} {condition} {}.", brokers(&nodes));
+        let remedy = partition_remedy(state, code, &nodes, &partitions);
 
-    /// One fault for each kind, with all its partitions.
-    fn partition_faults(&self) -> Vec<Fault> {
-        let mut found: BTreeMap<FaultCode, (BTreeSet<BrokerId>, Vec<TopicPartition>)> = BTreeMap::new();
-        for (name, partition) in &self.partitions {
-            if let Some((code, missing)) = self.diagnose(partition) {
-                // The fault of a fenced broker includes the replicas that are missing because of it.
-                if code == FaultCode::UnderReplicatedPartitions && missing.iter().all(|id| self.is_fenced(*id)) {
-                    continue;
-                }
-                let (nodes, partitions) = found.entry(code).or_default();
-                nodes.extend(missing);
-                partitions.push(name.clone());
+        Fault::of_cluster(code, detail, remedy)
+            .caused_by(&nodes)
+            .affecting(partitions)
+    });
+    faults.collect()
+}
+
+fn diagnose(state: &ClusterState, partition: &PartitionState) -> Option<(FaultCode, Vec<BrokerId>)> {
+    stranded(state, partition).or_else(|| worst_fault(partition))
+}
+
+/// Without a controller, a partition stays with its dead leader. After a crash of all nodes it does so until that
+/// broker is fenced, and its other replicas cannot catch up meanwhile.
+fn stranded(state: &ClusterState, partition: &PartitionState) -> Option<(FaultCode, Vec<BrokerId>)> {
+    let leader = partition
+        .leader
+        .filter(|id| !state.is_running(*id) && (state.quorum.is_none() || worst_fault(partition).is_some()))?;
+    Some((FaultCode::OfflinePartitions, vec![leader]))
+}
+
+fn partition_remedy(
+    state: &ClusterState,
+    code: FaultCode,
+    nodes: &[BrokerId],
+    partitions: &[TopicPartition],
+) -> String {
+    let (running, down): (Vec<BrokerId>, Vec<BrokerId>) = nodes.iter().partition(|id| state.is_running(**id));
+    let mut steps = Vec::new();
+    if !down.is_empty() {
+        steps.push(format!("Start {}.", brokers(&down)));
+    }
+    if code == FaultCode::OfflinePartitions {
+        if !running.is_empty() {
+            steps.push(format!("Restore the log directories of {}.", brokers(&running)));
+        }
+        if state.quorum.is_some() {
+            let is_alone = |name| state.partitions[name].replicas.len() == 1;
+            if partitions.iter().all(|name| state.partitions[name].leader.is_some()) {
+                steps.push("Or wait until it is fenced: another replica may then take over.".to_owned());
+            } else if !partitions.iter().all(is_alone) {
+                steps.push(ELECT_REMEDY.to_owned());
+            }
+            if partitions.iter().any(is_alone) {
+                steps.push(ONLY_REPLICA_REMEDY.to_owned());
             }
         }
-        let faults = found.into_iter().map(|(code, (nodes, mut partitions))| {
-            sort_for_reports(&mut partitions);
-            let nodes: Vec<BrokerId> = nodes.into_iter().collect();
-            let subject = match partitions.len() {
-                1 => "1 partition is".to_owned(),
-                count => format!("{count} partitions are"),
-            };
-            let condition = match code {
-                FaultCode::OfflinePartitions => {
-                    "offline, so reads and writes fail. Acknowledged records may be only on"
-                }
-                FaultCode::UnderMinIsrPartitions => {
-                    "below min.insync.replicas, so writes with acks=all fail and reads can lack the latest records. \
-                     Replicas are out of sync on"
-                }
-                _ if partitions.iter().any(|name| self.is_led_on_full_disk(name)) => {
-                    "under-replicated. Replicas are out of sync on"
-                }
-                _ => "under-replicated. Reads and writes still work. Replicas are out of sync on",
-            };
-            let detail = format!("{subject} {condition} {}.", brokers(&nodes));
-            let remedy = self.partition_remedy(code, &nodes, &partitions);
-
-            Fault::of_cluster(code, detail, remedy)
-                .caused_by(&nodes)
-                .affecting(partitions)
-        });
-        faults.collect()
-    }
-
-    fn diagnose(&self, partition: &PartitionState) -> Option<(FaultCode, Vec<BrokerId>)> {
-        self.stranded(partition).or_else(|| worst_fault(partition))
-    }
-
-    /// Without a controller, a partition stays with its dead leader. After a crash of all nodes it does so until that
-    /// broker is fenced, and its other replicas cannot catch up meanwhile.
-    fn stranded(&self, partition: &PartitionState) -> Option<(FaultCode, Vec<BrokerId>)> {
-        let leader = partition
-            .leader
-            .filter(|id| !self.is_running(*id) && (self.quorum.is_none() || worst_fault(partition).is_some()))?;
-        Some((FaultCode::OfflinePartitions, vec![leader]))
-    }
-
-    fn partition_remedy(&self, code: FaultCode, nodes: &[BrokerId], partitions: &[TopicPartition]) -> String {
-        let (running, down): (Vec<BrokerId>, Vec<BrokerId>) = nodes.iter().partition(|id| self.is_running(**id));
-        let mut steps = Vec::new();
-        if !down.is_empty() {
-            steps.push(format!("Start {}.", brokers(&down)));
+    } else if !running.is_empty() {
+        steps.push(format!(
+            "Wait for {0} to catch up. If the lag does not fall, read the server log of {0}, and check disks and network.",
+            brokers(&running)
+        ));
+        if partitions.iter().any(|name| state.partitions[name].throttled) {
+            steps.push(
+                "A throttle is set: `millstream cluster moves --wait` removes it after the last move.".to_owned(),
+            );
         }
-        if code == FaultCode::OfflinePartitions {
-            if !running.is_empty() {
-                steps.push(format!("Restore the log directories of {}.", brokers(&running)));
-            }
-            if self.quorum.is_some() {
-                let is_alone = |name| self.partitions[name].replicas.len() == 1;
-                if partitions.iter().all(|name| self.partitions[name].leader.is_some()) {
-                    steps.push("Or wait until it is fenced: another replica may then take over.".to_owned());
-                } else if !partitions.iter().all(is_alone) {
-                    steps.push(ELECT_REMEDY.to_owned());
-                }
-                if partitions.iter().any(is_alone) {
-                    steps.push(ONLY_REPLICA_REMEDY.to_owned());
-                }
-            }
-        } else if !running.is_empty() {
-            steps.push(format!(
-                "Wait for {0} to catch up. If the lag does not fall, read the server log of {0}, and check disks and network.",
-                brokers(&running)
-            ));
-            if partitions.iter().any(|name| self.partitions[name].throttled) {
-                steps.push(
-                    "A throttle is set: `millstream cluster moves --wait` removes it after the last move.".to_owned(),
-                );
-            }
-        }
-        steps.join(" ")
     }
+    steps.join(" ")
 }
 
 /// A partition's worst fault, and the replicas that it lacks. Replicas that a move adds are expected to be behind.
@@ -456,16 +483,14 @@ fn brokers(ids: &[BrokerId]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::{Offset, ProducerEpoch, ProducerId};
+    use client::admin::fixture::{cluster, ids};
+    use client::admin::{ActiveProducer, LogDirectory};
+    use model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicName};
 
     use super::*;
-    use crate::admin::ActiveProducer;
-    use crate::admin::state::LogDirectory;
-    use crate::admin::state::fixture::{cluster, ids};
 
     fn found(state: &ClusterState) -> Vec<String> {
-        state
-            .faults()
+        faults(state)
             .iter()
             .map(|fault| format!("{} {:?}", fault.code.name(), fault.nodes))
             .collect()
@@ -492,7 +517,7 @@ mod tests {
     fn the_remedy_for_a_running_replica_that_lags_names_its_server_log() {
         let mut state = cluster("aaa", &[&[1, 2, 3]]);
         state.partitions.values_mut().next().unwrap().in_sync = ids(&[1, 2]);
-        assert!(state.faults()[0].remedy.contains("read the server log of broker 3"));
+        assert!(faults(&state)[0].remedy.contains("read the server log of broker 3"));
     }
 
     #[test]
@@ -506,13 +531,13 @@ mod tests {
             state.quorum.as_mut().unwrap().voters[2].since_caught_up = None;
             state.partitions.values_mut().next().unwrap().in_sync = ids(&[1, 2]);
             assert_eq!(found(&state), ["fenced_broker [3]"]);
-            let Fault { detail, remedy, .. } = state.faults().remove(0);
+            let Fault { detail, remedy, .. } = faults(&state).remove(0);
             assert!(detail.contains("writes still work. The quorum works with"), "{detail}");
             assert!(remedy.contains(drain) && remedy.contains("voters remove 3"), "{remedy}");
 
             state.partitions.values_mut().next().unwrap().min_in_sync = Some(3);
             assert_eq!(found(&state), ["under_min_isr_partitions [3]", "fenced_broker [3]"]);
-            assert!(state.faults()[1].detail.contains("Writes fail on 1 of them"));
+            assert!(faults(&state)[1].detail.contains("Writes fail on 1 of them"));
         }
     }
 
@@ -527,14 +552,14 @@ mod tests {
                 usable_bytes: Some(0),
                 ..Default::default()
             }]);
-            assert_eq!(state.faults()[0].impact, model::Impact::Degraded);
+            assert_eq!(faults(&state)[0].impact, model::Impact::Degraded);
 
             state.reported_faults.push(
                 Fault::of_cluster(FaultCode::FullDisk, String::new(), "")
                     .caused_by(&ids(&[1]))
                     .affecting(state.partitions.keys().cloned().collect()),
             );
-            let [full, other] = <[_; 2]>::try_from(state.faults()).unwrap();
+            let [full, other] = <[_; 2]>::try_from(faults(&state)).unwrap();
             assert_eq!(full.impact, model::Impact::Stalled);
             assert!(!other.detail.contains("writes still work"), "{}", other.detail);
         }
@@ -552,7 +577,7 @@ mod tests {
         };
         for (index, status) in (0..).zip(statuses) {
             state.open_transactions.push(OpenTransaction {
-                partition: crate::fake_node::partition("t", index),
+                partition: TopicName::new("t").unwrap().partition(PartitionIndex::new(index)),
                 first_offset: Offset::new(5),
                 producer,
                 status,
@@ -584,7 +609,7 @@ mod tests {
             (unknown(5), None),
             (unknown(100_000), Some(("long_transaction", false))),
         ] {
-            let faults = held_back(vec![status.clone()]).faults();
+            let faults = faults(&held_back(vec![status.clone()]));
             let code = faults.first().map(|fault| (fault.code.name(), fault.code.is_outage()));
             assert_eq!(code, expected, "{status:?}");
         }
@@ -592,7 +617,11 @@ mod tests {
 
     #[test]
     fn a_transaction_fault_names_the_oldest_partition_first_with_its_producer_and_age() {
-        let faults = held_back(vec![coordinated(70, 900), coordinated(1, 900), coordinated(90, 900)]).faults();
+        let faults = faults(&held_back(vec![
+            coordinated(70, 900),
+            coordinated(1, 900),
+            coordinated(90, 900),
+        ]));
         assert_eq!((faults.len(), faults[0].partitions.len()), (1, 2));
         let start = "Consumers with read_committed cannot read on in 2 partitions. t-2 is held back at offset 5 by a \
                      transaction of producer 7 (billing), open for 90 s with a timeout of 900 s. t-0 is";
@@ -606,7 +635,11 @@ mod tests {
             broker.node.host = "localhost".to_owned();
         }
         assert_eq!(found(&state), ["duplicate_address [1, 2, 3]"]);
-        state.brokers.values_mut().skip(1).for_each(|it| it.fenced = true);
+        state
+            .brokers
+            .values_mut()
+            .skip(1)
+            .for_each(|broker| broker.fenced = true);
         assert_eq!(found(&state), ["fenced_broker [2]", "fenced_broker [3]"]);
     }
 
@@ -638,7 +671,7 @@ mod tests {
 
     #[test]
     fn a_cluster_that_does_not_describe_a_quorum_may_still_have_a_controller() {
-        use crate::admin::QuorumAccess::{Denied, Unsupported};
+        use client::admin::QuorumAccess::{Denied, Unsupported};
 
         for (quorum_access, controller, is_apache_kafka, lacks_controller) in [
             (Unsupported, Some(1), false, false),
@@ -653,7 +686,7 @@ mod tests {
                 is_apache_kafka,
                 ..cluster("aaa", &[&[1, 2]])
             };
-            let has_fault = state.faults().iter().any(|fault| fault.code == FaultCode::NoQuorum);
+            let has_fault = faults(&state).iter().any(|fault| fault.code == FaultCode::NoQuorum);
             assert_eq!(has_fault, lacks_controller, "{quorum_access:?}");
         }
     }
@@ -735,7 +768,7 @@ mod tests {
             };
             state.settings.insert(BrokerId::new(1), settings);
             let line = "controller.quorum.bootstrap.servers=h1:9093,h2:9093";
-            let has_line = state.faults().first().map(|fault| fault.remedy.ends_with(line));
+            let has_line = faults(&state).first().map(|fault| fault.remedy.ends_with(line));
             assert_eq!(has_line, is_fault.then_some(true), "{voters} {servers}");
         }
     }
