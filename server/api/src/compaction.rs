@@ -3,10 +3,13 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Extensible;
+
 /// Compaction status of a partition. Present only if the topic is compacted and this node leads the partition.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PartitionCompaction {
-    pub state: CompactionState,
+    #[schema(value_type = CompactionState)]
+    pub state: Extensible<CompactionState>,
     /// The reason a compaction round failed or the partition is uncleanable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,

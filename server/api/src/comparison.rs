@@ -1,9 +1,9 @@
 //! The differences between the results of a processor and its shadow.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::Extensible;
 
 /// How a shadow's results differ from its processor's.
 #[derive(Default, Serialize, Deserialize, ToSchema)]
@@ -20,7 +20,7 @@ pub struct Comparison {
     pub complete: bool,
     /// Why the comparison is not complete. Results can then be `missing` or `extra` although the modules agree.
     #[schema(value_type = Vec<ComparisonGap>)]
-    pub incomplete_because: BTreeSet<ComparisonGap>,
+    pub incomplete_because: Vec<Extensible<ComparisonGap>>,
     /// The first 10 differences of each kind, by timestamp.
     pub examples: Vec<ResultDifference>,
 }
@@ -41,8 +41,8 @@ pub enum ComparisonGap {
 /// A result that is changed, missing or extra.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct ResultDifference {
-    #[schema(inline)]
-    pub kind: DifferenceKind,
+    #[schema(value_type = DifferenceKind, inline)]
+    pub kind: Extensible<DifferenceKind>,
     /// The start of the result's window, if it has one.
     #[schema(required)]
     pub window_start: Option<i64>,

@@ -1,11 +1,13 @@
 //! The JSON documents that the HTTP API and the command line share. Their comments are the text of the OpenAPI document.
 //!
 //! The command line also reads the responses of earlier releases. So a field that is new since a release needs
-//! `#[serde(default)]`, and `#[schema(required)]` if this release always sends it.
+//! `#[serde(default)]`, and `#[schema(required)]` if this release always sends it. It reads those of later releases too, so
+//! each enum in a response is [`Extensible`].
 
 pub mod cluster;
 pub mod compaction;
 pub mod comparison;
+mod extensible;
 pub mod modules;
 pub mod pipeline_plans;
 pub mod pipeline_status;
@@ -16,3 +18,5 @@ pub mod processors;
 pub mod queues;
 pub mod tokens;
 pub mod transactions;
+
+pub use extensible::Extensible;

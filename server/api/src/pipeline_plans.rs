@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Extensible;
+
 /// A file with `topics` and `pipelines`.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -88,8 +90,8 @@ pub struct PipelinePlan {
     /// The version afterwards. A change of comments keeps it.
     #[schema(minimum = 1)]
     pub version: u64,
-    #[schema(inline)]
-    pub action: PipelineAction,
+    #[schema(value_type = PipelineAction, inline)]
+    pub action: Extensible<PipelineAction>,
     /// The change cannot keep the state, and is refused without `replay`.
     pub needs_replay: bool,
     pub changes: Vec<String>,

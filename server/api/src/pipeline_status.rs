@@ -6,6 +6,7 @@ use deployment::records::Guarantee;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Extensible;
 use crate::processor_status::ProcessorState;
 use crate::processors::ProcessorGuarantee;
 
@@ -21,14 +22,15 @@ pub struct PipelineSummary {
     pub name: String,
     #[schema(minimum = 1)]
     pub version: u64,
-    pub state: ProcessorState,
+    #[schema(value_type = ProcessorState)]
+    pub state: Extensible<ProcessorState>,
     #[schema(required)]
     pub lag: Option<i64>,
     pub lag_is_exact: bool,
     pub from: String,
     pub to: String,
     #[schema(value_type = ProcessorGuarantee)]
-    pub guarantee: Guarantee,
+    pub guarantee: Extensible<Guarantee>,
     /// The number of steps.
     pub steps: usize,
 }
@@ -40,7 +42,8 @@ pub struct PipelineStatus {
     /// It starts at 1, and increases with each replay and each change of what runs.
     #[schema(minimum = 1)]
     pub version: u64,
-    pub state: ProcessorState,
+    #[schema(value_type = ProcessorState)]
+    pub state: Extensible<ProcessorState>,
     /// The sum over its processors, or null if that is unknown. At 0, every step has had all records that were written before
     /// the request.
     #[schema(required)]
@@ -50,7 +53,7 @@ pub struct PipelineStatus {
     pub from: String,
     pub to: String,
     #[schema(value_type = ProcessorGuarantee)]
-    pub guarantee: Guarantee,
+    pub guarantee: Extensible<Guarantee>,
     /// The user as whom it runs, such as `User:ada`. Null if it was applied without a login.
     #[schema(required)]
     pub owner: Option<String>,
@@ -128,7 +131,8 @@ pub struct StepWaiting {
 pub struct PipelineProcessor {
     pub name: String,
     pub input: String,
-    pub state: ProcessorState,
+    #[schema(value_type = ProcessorState)]
+    pub state: Extensible<ProcessorState>,
     /// The records that it has not read, and those that wait for their turn.
     #[schema(required)]
     pub lag: Option<i64>,

@@ -5,6 +5,8 @@ use plugin::logs::{KEPT_ENTRIES_MAX, LogEntry, Logs};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Extensible;
+
 /// What an entry takes in memory, apart from its texts.
 const ENTRY_BYTES: usize = 64;
 
@@ -36,7 +38,8 @@ pub struct ProcessorLogEntry {
     pub broker: Option<i32>,
     /// The partition of the task that logged the entry.
     pub partition: i32,
-    pub level: LogLevel,
+    #[schema(value_type = LogLevel)]
+    pub level: Extensible<LogLevel>,
     pub message: String,
     pub fields: Vec<LogField>,
 }
@@ -78,7 +81,7 @@ impl ProcessorLogEntry {
             time: entry.time.millis(),
             broker: None,
             partition: entry.partition.get(),
-            level: entry.level.into(),
+            level: LogLevel::from(entry.level).into(),
             message: entry.message,
             fields: fields.map(|(name, value)| LogField { name, value }).collect(),
         }
@@ -93,7 +96,7 @@ impl ProcessorLogEntry {
             time,
             broker: Some(id),
             partition: 0,
-            level: LogLevel::Warn,
+            level: LogLevel::Warn.into(),
             message: format!("the entries of broker {id} are missing until its HTTP listener answers this node"),
             fields: Vec::new(),
         }

@@ -6,10 +6,13 @@ use deployment::operation::WindowSpec;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Extensible;
+
 /// The windows of an aggregation. A request may omit a size or grace period that its type does not have.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct ProcessorWindow {
-    pub r#type: WindowType,
+    #[schema(value_type = WindowType)]
+    pub r#type: Extensible<WindowType>,
     /// The size of tumbling, hopping and sliding windows. It is 0 for the other types.
     #[schema(minimum = 0)]
     pub size_ms: i64,
@@ -24,7 +27,7 @@ pub struct ProcessorWindow {
     /// Required for calendar windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<CalendarUnit>, nullable = false)]
-    pub unit: Option<deployment::operation::CalendarUnit>,
+    pub unit: Option<Extensible<deployment::operation::CalendarUnit>>,
     /// An IANA name such as `Europe/Berlin`. Required for calendar windows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -119,8 +122,8 @@ pub struct ProcessorRekey {
 impl ProcessorWindow {
     #[must_use]
     pub fn show(window: Option<WindowSpec>) -> Self {
-        let of = |r#type, size_ms, grace_ms| ProcessorWindow {
-            r#type,
+        let of = |r#type: WindowType, size_ms, grace_ms| ProcessorWindow {
+            r#type: r#type.into(),
             size_ms,
             advance_ms: None,
             gap_ms: None,
@@ -148,7 +151,7 @@ impl ProcessorWindow {
                 time_zone,
                 grace_ms,
             }) => ProcessorWindow {
-                unit: Some(unit),
+                unit: Some(unit.into()),
                 time_zone: Some(time_zone),
                 ..of(WindowType::Calendar, 0, grace_ms)
             },

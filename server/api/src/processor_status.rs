@@ -5,10 +5,13 @@ use deployment::running::{TaskPhase, TaskStatus};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Extensible;
+
 /// The status of a processor.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct ProcessorStatus {
-    pub state: ProcessorState,
+    #[schema(value_type = ProcessorState)]
+    pub state: Extensible<ProcessorState>,
     #[schema(minimum = 1)]
     pub version: u64,
     /// Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
@@ -120,7 +123,8 @@ pub struct ProcessorTask {
     /// The reason for the most recent rejection; null if there was none.
     #[schema(required)]
     pub last_rejection: Option<String>,
-    pub state: TaskState,
+    #[schema(value_type = TaskState)]
+    pub state: Extensible<TaskState>,
     /// The reason the task is backing off or has stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,

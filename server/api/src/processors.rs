@@ -8,6 +8,7 @@ use deployment::records::Guarantee;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Extensible;
 use crate::processor_operations::{ProcessorJoin, ProcessorRekey, ProcessorTable, ProcessorWindow};
 use crate::processor_status::ProcessorState;
 
@@ -25,7 +26,8 @@ pub struct Processor {
     /// The deployment version. It starts at 1 and increases with each changed deployment.
     #[schema(minimum = 1)]
     pub version: u64,
-    pub state: ProcessorState,
+    #[schema(value_type = ProcessorState)]
+    pub state: Extensible<ProcessorState>,
     /// Records rejected because their event time was more than `max_future_ms` ahead of their arrival.
     #[serde(default)]
     #[schema(required)]
@@ -34,8 +36,8 @@ pub struct Processor {
     #[schema(required)]
     pub last_rejection: Option<String>,
     #[serde(default)]
-    #[schema(required)]
-    pub kind: ProcessorKind,
+    #[schema(value_type = ProcessorKind, required)]
+    pub kind: Extensible<ProcessorKind>,
     /// The SHA-256 of its module. Empty if it has none.
     pub module: String,
     pub input: String,
@@ -50,7 +52,7 @@ pub struct Processor {
     pub late_topic: Option<String>,
     #[serde(default)]
     #[schema(value_type = ProcessorInputFormat, required)]
-    pub input_format: plugin::schemas::InputFormat,
+    pub input_format: Extensible<plugin::schemas::InputFormat>,
     /// Whether the serdes and partitioners of its topics apply. If it is absent, they do not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic_plugins: Option<bool>,
@@ -65,15 +67,15 @@ pub struct Processor {
     pub window: ProcessorWindow,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ProcessorJoin>, nullable = false)]
-    pub join: Option<JoinSpec>,
+    pub join: Option<Extensible<JoinSpec>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ProcessorTable>, nullable = false)]
-    pub table: Option<TableSpec>,
+    pub table: Option<Extensible<TableSpec>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ProcessorRekey>, nullable = false)]
-    pub rekey: Option<RekeySpec>,
+    pub rekey: Option<Extensible<RekeySpec>>,
     #[schema(value_type = Emit)]
-    pub emit: EmitSpec,
+    pub emit: Extensible<EmitSpec>,
     /// The origin of the event time: `record`, `field:NAME`, `append` or `processing`.
     #[serde(default)]
     #[schema(required)]
@@ -91,7 +93,7 @@ pub struct Processor {
     pub emit_interval_ms: Option<u64>,
     #[serde(default)]
     #[schema(value_type = ProcessorGuarantee, required)]
-    pub guarantee: Guarantee,
+    pub guarantee: Extensible<Guarantee>,
     /// The longest time until a task commits its state and position.
     #[serde(default)]
     #[schema(required)]
@@ -118,7 +120,7 @@ pub struct Processor {
     /// What is intended, and therefore neither refused nor a fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<ProcessorAllowance>)]
-    pub allow: Vec<Allowance>,
+    pub allow: Vec<Extensible<Allowance>>,
     /// The configuration, without secret parameters.
     pub config: BTreeMap<String, String>,
     /// The principal whose rights its tasks have. Absent if it was deployed without a login or ACLs.

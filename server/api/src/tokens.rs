@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Extensible;
+
 /// API tokens, the newest first.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Tokens {
@@ -16,12 +18,13 @@ pub struct Token {
     pub name: String,
     /// Such as `User:ada`.
     pub owner: String,
-    pub state: TokenState,
+    #[schema(value_type = TokenState)]
+    pub state: Extensible<TokenState>,
     pub created_at_ms: i64,
     pub expires_at_ms: i64,
     /// Null for all of the owner's rights.
-    #[schema(required)]
-    pub rights: Option<Vec<Right>>,
+    #[schema(value_type = Option<Vec<Right>>, required)]
+    pub rights: Option<Vec<Extensible<Right>>>,
     /// The text for `Authorization: Bearer`. It is shown only when the token is created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,

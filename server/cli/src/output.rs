@@ -68,11 +68,12 @@ pub(crate) fn one_line(text: &str) -> String {
     text.replace(char::is_control, " ")
 }
 
-/// The name that a value of an enum has in the HTTP API.
+/// The name that a value of an enum has in the HTTP API. Any other value is shown as JSON.
 pub(crate) fn api_name(value: &impl Serialize) -> String {
     match serde_json::to_value(value) {
-        Ok(Value::String(name)) => name,
-        _ => "-".to_owned(),
+        Ok(Value::String(name)) => one_line(&name),
+        Ok(other) => one_line(&other.to_string()),
+        Err(_) => "-".to_owned(),
     }
 }
 

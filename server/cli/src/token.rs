@@ -1,6 +1,7 @@
 //! `token create|list|revoke`: manages the tokens with which programs log in to the HTTP API.
 
 use anyhow::Context;
+use api::Extensible;
 use api::tokens::{CreateToken, Right, Token, Tokens};
 use clap::{Args, Subcommand};
 use client::http::percent_encoded;
@@ -143,12 +144,15 @@ fn id_of(tokens: &[Token], given: String) -> anyhow::Result<String> {
     }
 }
 
-fn rights_text(rights: Option<&[Right]>) -> String {
+fn rights_text(rights: Option<&[Extensible<Right>]>) -> String {
     let Some(rights) = rights else {
         return "all of the owner's".to_owned();
     };
 
     let shown = rights.iter().map(|right| {
+        let Extensible::Known(right) = right else {
+            return api_name(right);
+        };
         let wildcard = if right.prefix { "*" } else { "" };
         format!("{} {} {}{wildcard}", right.operation, right.resource_type, right.name)
     });

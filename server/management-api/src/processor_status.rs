@@ -32,7 +32,7 @@ pub(super) fn show_status(status: &running::ProcessorStatus) -> ProcessorStatus 
     let now = now();
     let show = |faults: Vec<Fault>| faults.into_iter().map(show_fault).collect();
     ProcessorStatus {
-        state: ProcessorState::of(&status.deployed.deployment, &status.tasks),
+        state: ProcessorState::of(&status.deployed.deployment, &status.tasks).into(),
         version: status.deployed.deployment.version,
         future_rows: future_rows(&status.tasks),
         last_rejection: last_rejection(&status.tasks),
@@ -83,7 +83,7 @@ fn show_task(task: &TaskStatus) -> ProcessorTask {
         stream_time: task.stream_time.map(|time| time.millis()),
         late: task.late,
         rejected: task.rejected,
-        state: TaskState::of(task),
+        state: TaskState::of(task).into(),
         future_rows: task.future_rows,
         last_rejection: task.last_rejection.clone(),
         reason,

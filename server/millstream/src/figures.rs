@@ -254,7 +254,7 @@ fn shown(progress: broker::CompactionProgress) -> PartitionCompaction {
         broker::CompactionState::Disabled => (CompactionState::Disabled, None),
     };
     PartitionCompaction {
-        state,
+        state: state.into(),
         reason,
         backlog: progress.backlog.map(|backlog| CompactionBacklog {
             first_dirty: backlog.first_dirty.get(),

@@ -199,17 +199,17 @@ async fn apply_pipeline(
 
 fn tell_outcome(done: &PipelinePlan, is_replay_allowed: bool) {
     let name = &done.name;
-    let outcome = match done.action {
-        PipelineAction::Create => Some("created"),
-        PipelineAction::Replay => Some("is replaying"),
-        PipelineAction::Update => Some("changed"),
-        PipelineAction::None => None,
+    let outcome = match done.action.known() {
+        Some(PipelineAction::Create) => Some("created"),
+        Some(PipelineAction::Replay) => Some("is replaying"),
+        Some(PipelineAction::Update) | None => Some("changed"),
+        Some(PipelineAction::None) => None,
     };
     if let Some(outcome) = outcome {
         tell(&format!("pipeline {name} {outcome}, version {}", done.version));
     }
 
-    if is_replay_allowed && matches!(done.action, PipelineAction::Update | PipelineAction::None) {
+    if is_replay_allowed && matches!(done.action.known(), Some(PipelineAction::Update | PipelineAction::None)) {
         tell(&format!(
             "pipeline {name} keeps its state and is not replayed; to process its input again, run `millstream pipeline replay {name}`"
         ));

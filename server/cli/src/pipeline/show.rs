@@ -51,10 +51,10 @@ fn plan_lines(plan: &Plan) -> Vec<String> {
 }
 
 fn pipeline_lines(pipeline: &PipelinePlan) -> Vec<String> {
-    let action = match pipeline.action {
-        PipelineAction::None => "unchanged".to_owned(),
+    let action = match pipeline.action.known() {
+        Some(PipelineAction::None) => "unchanged".to_owned(),
         _ if pipeline.needs_replay => "needs --replay, which resets every step".to_owned(),
-        other => api_name(&other),
+        _ => api_name(&pipeline.action),
     };
     let mut lines = vec![format!("pipeline {}: {action}", pipeline.name)];
 

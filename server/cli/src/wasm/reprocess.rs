@@ -159,16 +159,22 @@ async fn compare(api: &HttpClient, args: &CompareArgs) -> anyhow::Result<()> {
     }
 
     for gap in found.incomplete_because {
-        let reason = match gap {
-            ComparisonGap::ProcessorBehind => "the processor has not reached the end of its input",
-            ComparisonGap::ShadowBehind => "the shadow has not reached the end of its input",
-            ComparisonGap::LimitReached => "there are too many results; use --since",
-            ComparisonGap::ResultsDeleted => "an output topic has lost its oldest results; use --since",
-            ComparisonGap::SettingsDiffer => "the processor's settings have changed; start the shadow again",
-        };
+        let reason = gap
+            .known()
+            .map_or_else(|| api_name(&gap), |gap| reason_of(gap).to_owned());
         tell(&format!("the comparison is incomplete: {reason}"));
     }
     Ok(())
+}
+
+const fn reason_of(gap: &ComparisonGap) -> &'static str {
+    match gap {
+        ComparisonGap::ProcessorBehind => "the processor has not reached the end of its input",
+        ComparisonGap::ShadowBehind => "the shadow has not reached the end of its input",
+        ComparisonGap::LimitReached => "there are too many results; use --since",
+        ComparisonGap::ResultsDeleted => "an output topic has lost its oldest results; use --since",
+        ComparisonGap::SettingsDiffer => "the processor's settings have changed; start the shadow again",
+    }
 }
 
 fn print_examples(examples: &[ResultDifference]) -> anyhow::Result<()> {

@@ -1,10 +1,11 @@
 //! Formats processors, modules and tasks as tables.
 
+use api::Extensible;
 use api::modules::Module;
 use api::processor_operations::{ProcessorWindow, WindowType};
 use api::processor_status::{ProcessorRecords, ProcessorStatus, ProcessorTask};
 use api::processors::Processor;
-use deployment::operation::JoinSpec;
+use deployment::operation::{JoinSpec, RekeySpec, TableSpec};
 use model::rfc3339::utc;
 use pipeline::size::shown_size;
 use plugin::schemas::InputFormat;
@@ -34,7 +35,11 @@ fn window_summary(window: &ProcessorWindow) -> Option<String> {
     Some(line + &grace(window.grace_ms))
 }
 
-fn join_summary(join: &JoinSpec) -> String {
+fn join_summary(join: &Extensible<JoinSpec>) -> String {
+    let Extensible::Known(join) = join else {
+        return api_name(join);
+    };
+
     match join {
         JoinSpec::StreamTable {
             with,
@@ -160,6 +165,9 @@ type Field = (&'static str, Option<String>);
 
 fn definition(processor: &Processor) -> Vec<Field> {
     let input_format = Some(&processor.input_format).filter(|format| **format != InputFormat::Bytes);
+    let unknown_table = processor.table.as_ref().filter(|table| table.known().is_none());
+    let count_by = known_table(processor).and_then(|table| table.count_by.as_deref());
+
     vec![
         ("kind", Some(api_name(&processor.kind))),
         ("pipeline", processor.pipeline.clone()),
@@ -178,15 +186,9 @@ fn definition(processor: &Processor) -> Vec<Field> {
         ("allowed", Some(joined(processor.allow.iter().map(api_name), ", "))),
         ("window", window_summary(&processor.window)),
         ("join", processor.join.as_ref().map(join_summary)),
-        (
-            "count by",
-            processor
-                .table
-                .as_ref()
-                .and_then(|table| table.count_by.as_deref())
-                .map(one_line),
-        ),
-        ("new key", processor.rekey.as_ref().map(|rekey| one_line(&rekey.field))),
+        ("table", unknown_table.map(api_name)),
+        ("count by", count_by.map(one_line)),
+        ("new key", processor.rekey.as_ref().map(new_key)),
         ("time", Some(one_line(&processor.time))),
         (
             "max future",
@@ -195,6 +197,17 @@ fn definition(processor: &Processor) -> Vec<Field> {
         ("emit", emit(processor)),
         ("guarantee", Some(api_name(&processor.guarantee))),
     ]
+}
+
+fn known_table(processor: &Processor) -> Option<&TableSpec> {
+    processor.table.as_ref()?.known()
+}
+
+fn new_key(rekey: &Extensible<RekeySpec>) -> String {
+    match rekey {
+        Extensible::Known(rekey) => one_line(&rekey.field),
+        unknown => api_name(unknown),
+    }
 }
 
 fn task_settings(processor: &Processor) -> Vec<Field> {
@@ -210,7 +223,7 @@ fn task_settings(processor: &Processor) -> Vec<Field> {
         ("idle after", processor.idle_after_ms.map(duration)),
         (
             "history",
-            processor.table.as_ref().and_then(|table| table.history_ms).map(shown),
+            known_table(processor).and_then(|table| table.history_ms).map(shown),
         ),
         ("commit interval", Some(duration(processor.commit_interval_ms))),
         ("commit bytes", Some(size(processor.commit_bytes))),
@@ -222,7 +235,7 @@ pub(super) fn tasks(status: &ProcessorStatus) -> Table<'_, ProcessorTask> {
     Table::of(&status.tasks)
         .column("PARTITION", |task| task.partition)
         .column("BROKER", |task| task.broker)
-        .column("STATE", |task| task.state.name())
+        .column("STATE", |task| api_name(&task.state))
         .column("POSITION", |task| cell(task.position))
         .column("END", |task| cell(task.end_offset))
         .column("LAG", |task| cell(task.lag))
@@ -344,6 +357,35 @@ mod tests {
         );
         let table = json!({"type": "stream-table", "with": "b", "kind": "inner", "history_ms": 60_000, "grace_ms": 0});
         assert_eq!(summary(table), "stream-table inner with b, history 1m");
+    }
+
+    #[test]
+    fn the_values_and_settings_of_a_later_release_are_shown_as_the_node_sent_them() {
+        let later = json!({
+            "name": "p", "version": 1, "state": "draining", "kind": "sink", "module": "", "input": "a", "from": "earliest",
+            "output": "b", "dead_letter_topic": "d", "changelog_topic": "c", "config": {}, "input_format": "columns",
+            "window": {"type": "counted", "size_ms": 0, "grace_ms": 0, "unit": "year", "time_zone": "UTC"},
+            "emit": "early", "guarantee": "at_most_once", "allow": ["late", "skew"],
+            "join": {"type": "table-table", "with": "b", "kind": "inner", "on": "id"},
+            "table": {"ttl_ms": 5}, "rekey": {"fields": ["x"]},
+        });
+        let processor: Processor = document(&later).unwrap();
+        let shown = definition(&processor);
+
+        assert_eq!(api_name(&processor.state), "draining");
+        for (field, value) in [
+            ("kind", "sink"),
+            ("input format", "columns"),
+            ("window", "counted year in UTC"),
+            ("emit", "early"),
+            ("guarantee", "at_most_once"),
+            ("allowed", "late, skew"),
+            ("join", &later["join"].to_string()),
+            ("table", r#"{"ttl_ms":5}"#),
+            ("new key", r#"{"fields":["x"]}"#),
+        ] {
+            assert!(shown.contains(&(field, Some(value.to_owned()))), "{field} in {shown:?}");
+        }
     }
 
     #[test]

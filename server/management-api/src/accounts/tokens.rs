@@ -27,21 +27,23 @@ const NAME_BYTES_MAX: usize = 100;
 const RIGHTS_MAX: usize = 16;
 
 fn show_token(gateway: &Shared, stored: &Stored) -> Token {
+    let state = match gateway.authenticator.tokens.check(stored) {
+        Ok(()) => TokenState::Valid,
+        Err(Ended::Expired) => TokenState::Expired,
+        Err(Ended::Password | Ended::Unknown) => TokenState::Ended,
+    };
+
     Token {
         id: stored.id().to_owned(),
         name: stored.name.clone(),
         owner: format!("User:{}", stored.user),
-        state: match gateway.authenticator.tokens.check(stored) {
-            Ok(()) => TokenState::Valid,
-            Err(Ended::Expired) => TokenState::Expired,
-            Err(Ended::Password | Ended::Unknown) => TokenState::Ended,
-        },
+        state: state.into(),
         created_at_ms: stored.created_at_ms,
         expires_at_ms: stored.expires_at_ms,
         rights: stored
             .rights
             .as_ref()
-            .map(|rights| rights.iter().map(show_right).collect()),
+            .map(|rights| rights.iter().map(|right| show_right(right).into()).collect()),
         token: None,
     }
 }

@@ -26,16 +26,18 @@ pub(super) fn show_plan(plan: Plan) -> PipelinePlan {
         partitions: topic.partitions.unwrap_or(1),
         internal: plan.internal_topics.contains(&topic.name),
     });
+    let action = match plan.action {
+        PlanAction::Create => PipelineAction::Create,
+        PlanAction::Update => PipelineAction::Update,
+        PlanAction::Replay => PipelineAction::Replay,
+        PlanAction::None => PipelineAction::None,
+    };
+
     PipelinePlan {
         create_topics: topics.collect(),
         name: plan.name.to_string(),
         version: plan.version,
-        action: match plan.action {
-            PlanAction::Create => PipelineAction::Create,
-            PlanAction::Update => PipelineAction::Update,
-            PlanAction::Replay => PipelineAction::Replay,
-            PlanAction::None => PipelineAction::None,
-        },
+        action: action.into(),
         needs_replay: plan.needs_replay,
         changes: plan.changes,
         loses_state: plan.loses_state,

@@ -23,12 +23,12 @@ pub(super) fn show_summary(status: &pipeline_status::PipelineStatus) -> Pipeline
     PipelineSummary {
         name: status.name.to_string(),
         version: record.version,
-        state: worst_state(status),
+        state: worst_state(status).into(),
         lag: status.lag().map(|lag| lag.records),
         lag_is_exact: status.lag().is_some_and(|lag| lag.is_exact),
         from: record.from.to_string(),
         to: record.to.to_string(),
-        guarantee: record.guarantee,
+        guarantee: record.guarantee.into(),
         steps: record.steps.len(),
     }
 }
@@ -76,7 +76,7 @@ fn show_stage(stage: &StageStatus) -> PipelineProcessor {
     PipelineProcessor {
         name: deployed.name.to_string(),
         input: deployed.deployment.input.to_string(),
-        state: state_of(stage),
+        state: state_of(stage).into(),
         lag: stage.lag().map(|lag| lag.records),
         lag_is_exact: stage.lag().is_some_and(|lag| lag.is_exact),
         dead_letter_topic: deployed.name.dead_letter_topic().to_string(),
@@ -146,12 +146,12 @@ pub(crate) async fn status(
     Ok(Json(PipelineStatus {
         name: name.to_string(),
         version: record.version,
-        state: worst_state(&found),
+        state: worst_state(&found).into(),
         lag: found.lag().map(|lag| lag.records),
         lag_is_exact: found.lag().is_some_and(|lag| lag.is_exact),
         from: record.from.to_string(),
         to: record.to.to_string(),
-        guarantee: record.guarantee,
+        guarantee: record.guarantee.into(),
         owner: found
             .stages
             .iter()

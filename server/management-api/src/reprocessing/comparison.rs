@@ -99,7 +99,7 @@ pub(crate) async fn compare(
 
     let mut comparison = Comparison {
         complete: reader.gaps.is_empty(),
-        incomplete_because: reader.gaps,
+        incomplete_because: reader.gaps.into_iter().map(Into::into).collect(),
         ..Comparison::default()
     };
     let count = move || {
@@ -194,7 +194,7 @@ fn add_pair(comparison: &mut Comparison, pair: &Pair<'_>) {
         let headers = old.zip(new).into_iter().flat_map(|(old, new)| old.changed_headers(new));
         let text = |name: &Bytes| String::from_utf8_lossy(&name[..name.len().min(HEADER_NAME_BYTES_MAX)]).into_owned();
         comparison.examples.push(ResultDifference {
-            kind,
+            kind: kind.into(),
             window_start,
             window_end,
             processor: old.map(preview),

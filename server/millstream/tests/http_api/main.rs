@@ -50,7 +50,7 @@ fn routes() -> Vec<gateway::routes::Route> {
 /// The second partition of `three` is compacted.
 fn compaction_of(topic: &TopicName) -> BTreeMap<PartitionIndex, PartitionCompaction> {
     let compaction = PartitionCompaction {
-        state: CompactionState::Uncleanable,
+        state: CompactionState::Uncleanable.into(),
         reason: Some("damaged".to_owned()),
         backlog: Some(CompactionBacklog {
             first_dirty: 3,
