@@ -188,3 +188,28 @@ fn the_error_for_a_taken_default_port_gives_a_command_that_works() {
     node.post("/api/v1/topics", &json!({"name": "orders", "partitions": 1}));
     assert!(directory.path().join("my data/log/meta.properties").exists());
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_allocator_has_one_arena_for_each_core() {
+    let arenas_with = |options: &str| {
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_millstream"))
+            .arg("--version")
+            .env("_RJEM_MALLOC_CONF", options)
+            .output()
+            .unwrap();
+
+        let report = String::from_utf8(output.stderr).unwrap();
+        assert!(!report.contains("<jemalloc>"), "{report}");
+        report
+            .lines()
+            .find(|line| line.contains("opt.narenas:"))
+            .unwrap()
+            .to_owned()
+    };
+
+    assert_eq!(
+        arenas_with("stats_print:true"),
+        arenas_with("stats_print:true,narenas_ratio:1")
+    );
+}
