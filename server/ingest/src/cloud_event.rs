@@ -9,10 +9,10 @@ use bytes::Bytes;
 use model::record_batch::RecordHeader;
 use percent_encoding::percent_decode;
 
-use crate::csv::COLUMNS_MAX;
 use crate::error::{BadItem, Flaw, Position};
 use crate::format::is_json_type;
 use crate::json::{self, for_each_field, plain_text, utf8};
+use crate::limits::COLUMNS_MAX;
 use crate::options::Options;
 use crate::reader::{Record, RecordMaker};
 

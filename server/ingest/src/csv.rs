@@ -23,8 +23,6 @@ pub(crate) use layout::Header;
 use rows::Rows;
 pub(crate) use survey::{Hints, looks_like_table, survey};
 
-/// As in Excel.
-pub(crate) const COLUMNS_MAX: usize = 16_384;
 const LISTED_COLUMNS_MAX: usize = 30;
 
 /// How a table is written.

@@ -3,11 +3,8 @@
 //! A message puts a parameter in backticks, as in `time_format=dmy`, so that the command line can show it as a flag. Text from the
 //! input is in double quotes.
 
+use crate::limits::{COLUMNS_MAX, DEPTH_MAX, ITEM_BYTES_MAX};
 use std::{fmt, io};
-
-use crate::csv::COLUMNS_MAX;
-use crate::json::DEPTH_MAX;
-use crate::reader::ITEM_BYTES_MAX;
 
 const QUOTED_CHARACTERS_MAX: usize = 60;
 

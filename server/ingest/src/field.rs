@@ -8,7 +8,8 @@ use std::borrow::Cow;
 use expression::{Budget, Computed, Payload};
 
 use crate::error::{Flaw, quoted};
-use crate::json::{DEPTH_MAX, for_each_field};
+use crate::json::for_each_field;
+use crate::limits::DEPTH_MAX;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Field {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use percent_encoding::percent_decode;
 
-use crate::csv::COLUMNS_MAX;
 use crate::error::Flaw;
 use crate::json::write_string;
+use crate::limits::COLUMNS_MAX;
 
 /// People type spaces into the values of `curl -d`. A log line such as `level=info user=7` is no form.
 pub(crate) fn is_form(text: &[u8]) -> bool {

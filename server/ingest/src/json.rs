@@ -11,10 +11,9 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use crate::error::{Flaw, quoted};
+use crate::limits::DEPTH_MAX;
 pub(crate) use items::Items;
 
-/// Many parsers of consumers fail on deeper values.
-pub(crate) const DEPTH_MAX: usize = 128;
 /// How much text an error shows on each side of a mistake.
 const CONTEXT_BYTES: usize = 20;
 

@@ -3,7 +3,7 @@
 use memchr::{memchr, memchr2};
 
 use crate::error::{Error, Flaw};
-use crate::reader::ITEM_BYTES_MAX;
+use crate::limits::ITEM_BYTES_MAX;
 use crate::source::Input;
 
 /// Files from Windows that were concatenated have it at the start of a line.

@@ -12,6 +12,7 @@ use crate::error::{BadItem, Error, Flaw, Position};
 use crate::field::{Field, Search, key_of};
 use crate::format::Format;
 use crate::json::{self, plain_text, utf8};
+use crate::limits::ITEM_BYTES_MAX;
 use crate::lines::Lines;
 use crate::options::Options;
 use crate::plan::FilePlan;
@@ -19,8 +20,6 @@ use crate::sample::wrapper_advice;
 use crate::time::{TimeReader, TimeSurvey};
 use crate::{cloud_event, form};
 
-/// The longest line, row or JSON value.
-pub const ITEM_BYTES_MAX: usize = 8 << 20;
 /// The last item of a chunk can exceed it.
 const CHUNK_BYTES: u64 = 1 << 20;
 const CHUNK_ITEMS_MAX: usize = 8192;

@@ -7,11 +7,10 @@ use std::ops::Range;
 use csv_core::{ReadFieldResult, ReaderBuilder};
 use memchr::{memchr, memchr_iter};
 
-use super::COLUMNS_MAX;
 use crate::error::{Error, Flaw};
 use crate::json::utf8;
+use crate::limits::{COLUMNS_MAX, ITEM_BYTES_MAX};
 use crate::lines::{BYTE_ORDER_MARK, Lines};
-use crate::reader::ITEM_BYTES_MAX;
 use crate::source::Input;
 
 pub(super) struct Rows {

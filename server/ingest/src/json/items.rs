@@ -7,7 +7,7 @@ use memchr::memchr_iter;
 
 use super::{Nesting, plain_text, utf8};
 use crate::error::{BadItem, Error, Flaw, Position, quoted};
-use crate::reader::ITEM_BYTES_MAX;
+use crate::limits::ITEM_BYTES_MAX;
 use crate::source::Input;
 
 pub(crate) struct Items {
