@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use deployment::faults::Allowance;
+use deployment::allowance::Allowance;
 use deployment::operation::{EmitSpec, JoinSpec, RekeySpec, TableSpec};
 use deployment::records::Guarantee;
 use serde::{Deserialize, Serialize};

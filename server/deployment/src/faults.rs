@@ -10,8 +10,8 @@ mod upstream;
 use std::ops::Range;
 
 use model::{Fault, FaultCode, Impact, Timestamp};
-use serde::{Deserialize, Serialize};
 
+use crate::allowance::Allowance;
 use crate::operation::{CalendarUnit, EmitSpec, JoinKind, JoinSpec, Operation, TimeSource, WindowSpec};
 use crate::records::{Deployment, From};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
@@ -23,44 +23,6 @@ const OVERDUE_MS_MIN: i64 = 30 * 60_000;
 /// Before that, they are a warning once their partition has been quiet for this long.
 const QUIET_MS_MIN: i64 = 10_000;
 const LACKS_RIGHT: &str = "waits for a right";
-
-/// Something that a deployment intends, although it is usually a mistake.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Allowance {
-    Late,
-    Unmatched,
-    WithoutKey,
-    WithoutValue,
-    Rejected,
-    SplitKeys,
-    Idle,
-    MixedState,
-    Misordered,
-    Repeated,
-    EventTime,
-    Loop,
-}
-
-impl Allowance {
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Allowance::Late => "late",
-            Allowance::Unmatched => "unmatched",
-            Allowance::WithoutKey => "without_key",
-            Allowance::WithoutValue => "without_value",
-            Allowance::Rejected => "rejected",
-            Allowance::SplitKeys => "split_keys",
-            Allowance::Idle => "idle",
-            Allowance::MixedState => "mixed_state",
-            Allowance::Misordered => "misordered",
-            Allowance::Repeated => "repeated",
-            Allowance::EventTime => "event_time",
-            Allowance::Loop => "loop",
-        }
-    }
-}
 
 /// Whether a task's reason says that its owner lacks a right.
 fn is_denial(deployment: &Deployment, reason: &str) -> bool {

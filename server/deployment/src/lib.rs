@@ -6,6 +6,7 @@
 //!
 //! The crate runs nothing. `streams` and `processors` do that.
 
+pub mod allowance;
 pub mod assignment;
 pub mod closing;
 pub mod dead_letter;

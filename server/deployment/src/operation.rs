@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use model::TopicName;
 use serde::{Deserialize, Serialize};
 
-use crate::string_encoded::text;
+use crate::string_encoded::{StringEncoded, text};
 use plugin::descriptor::Descriptor;
 use plugin::host::World;
 use plugin::json_field::split_unit;
@@ -451,6 +451,16 @@ fn require(holds: bool, field: &'static str, reason: impl fmt::Display) -> Resul
     match holds {
         true => Ok(()),
         false => Err(FieldError::new(field, reason)),
+    }
+}
+
+impl StringEncoded for TimeSource {
+    fn word(&self) -> String {
+        self.to_string()
+    }
+
+    fn read(text: &str) -> Result<Self, String> {
+        text.parse().map_err(|error: TimeSourceError| error.to_string())
     }
 }
 

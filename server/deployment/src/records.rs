@@ -27,12 +27,12 @@ use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
-use crate::faults::Allowance;
+use crate::allowance::Allowance;
 use crate::given_time;
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
 use crate::stage::{DEDUPE_STORE, Stage, StateAction};
-use crate::string_encoded::{optional_text, text, texts};
+use crate::string_encoded::{StringEncoded, optional_text, text, texts};
 use plugin::descriptor::Descriptor;
 use plugin::host::{Digest, ModuleLimits};
 use plugin::schemas::{InputFormat, OutputSchema};
@@ -563,6 +563,34 @@ pub fn is_same_topic(stored: TopicId, current: TopicId) -> bool {
 #[must_use]
 pub fn names_topic(stored: &str, current: TopicId) -> bool {
     stored.parse().is_ok_and(|stored| is_same_topic(stored, current))
+}
+
+impl StringEncoded for ProcessorName {
+    fn word(&self) -> String {
+        self.to_string()
+    }
+
+    fn read(text: &str) -> Result<Self, String> {
+        ProcessorName::new(text).map_err(|error| error.to_string())
+    }
+}
+
+/// A stored time is always in milliseconds, however many digits it has.
+impl StringEncoded for From {
+    fn word(&self) -> String {
+        match self {
+            From::Time(time) => format!("time:{}", time.millis()),
+            other => other.to_string(),
+        }
+    }
+
+    fn read(text: &str) -> Result<Self, String> {
+        let millis = text.strip_prefix("time:").and_then(|millis| millis.parse().ok());
+        if let Some(time) = millis.and_then(model::Timestamp::from_wire) {
+            return Ok(From::Time(time));
+        }
+        text.parse().map_err(|error: FromError| error.to_string())
+    }
 }
 
 #[cfg(test)]

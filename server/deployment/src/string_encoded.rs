@@ -1,11 +1,8 @@
 //! Serializes names, ids and settings as JSON strings, for use with `#[serde(with = …)]`.
 
 use model::{TopicId, TopicName};
-use serde::{Deserialize, Deserializer, Serializer};
-
-use crate::operation::{TimeSource, TimeSourceError};
-use crate::records::{From, FromError, ProcessorName};
 use plugin::host::Digest;
+use serde::{Deserialize, Deserializer, Serializer};
 
 /// A value that is serialized as a string.
 pub(crate) trait StringEncoded: Sized {
@@ -21,16 +18,6 @@ impl StringEncoded for Digest {
     fn read(text: &str) -> Result<Self, String> {
         text.parse()
             .map_err(|error: plugin::host::DigestError| error.to_string())
-    }
-}
-
-impl StringEncoded for ProcessorName {
-    fn word(&self) -> String {
-        self.to_string()
-    }
-
-    fn read(text: &str) -> Result<Self, String> {
-        ProcessorName::new(text).map_err(|error| error.to_string())
     }
 }
 
@@ -51,34 +38,6 @@ impl StringEncoded for TopicId {
 
     fn read(text: &str) -> Result<Self, String> {
         text.parse().map_err(|error: model::ids::UuidError| error.to_string())
-    }
-}
-
-/// A stored time is always in milliseconds, however many digits it has.
-impl StringEncoded for From {
-    fn word(&self) -> String {
-        match self {
-            From::Time(time) => format!("time:{}", time.millis()),
-            other => other.to_string(),
-        }
-    }
-
-    fn read(text: &str) -> Result<Self, String> {
-        let millis = text.strip_prefix("time:").and_then(|millis| millis.parse().ok());
-        if let Some(time) = millis.and_then(model::Timestamp::from_wire) {
-            return Ok(From::Time(time));
-        }
-        text.parse().map_err(|error: FromError| error.to_string())
-    }
-}
-
-impl StringEncoded for TimeSource {
-    fn word(&self) -> String {
-        self.to_string()
-    }
-
-    fn read(text: &str) -> Result<Self, String> {
-        text.parse().map_err(|error: TimeSourceError| error.to_string())
     }
 }
 

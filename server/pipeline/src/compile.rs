@@ -23,11 +23,8 @@ use plugin::schemas::{InputFormat, OutputSchema};
 use plugin::{Digest, ModuleInfo};
 
 use self::modules::Modules;
-use crate::file::chain::{Aggregator, Body, Join, MaxFuture, Module, Step, aggregation};
+use crate::file::chain::{Aggregator, Body, Join, MaxFuture, Module, SOURCE, Step, aggregation};
 use crate::file::{FileError, Pipeline, distinct};
-
-/// What stands for the step in the name of a first processor without state.
-pub(crate) const SOURCE: &str = "source";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Compiled {

@@ -5,6 +5,7 @@
 
 pub(crate) mod chain;
 mod document;
+pub(crate) mod error;
 mod expressions;
 pub mod fields;
 mod operation;
@@ -22,15 +23,14 @@ mod text;
 
 use std::collections::BTreeMap;
 
-use deployment::faults::Allowance;
+use deployment::allowance::Allowance;
 use deployment::records::{EXTRA_OUTPUTS_MAX, From as Start, Guarantee};
 use model::TopicName;
-use serde::Serialize;
 
 use self::chain::{Body, Located, MaxFuture, Step};
 use self::reader::Reader;
-use crate::yaml::Position;
 
+pub use self::error::FileError;
 pub use deployment::pipeline::NAME_LENGTH_MAX;
 
 /// The JSON Schema of a file, for editors.
@@ -50,8 +50,6 @@ pub const FIELDS_MAX: usize = 256;
 pub const NESTING_MAX: usize = 16;
 /// The most routes in a pipeline.
 pub const ROUTES_MAX: usize = EXTRA_OUTPUTS_MAX;
-/// The most errors that are reported.
-pub const ERRORS_MAX: usize = 50;
 
 #[derive(Clone, Debug)]
 pub struct File {
@@ -102,17 +100,6 @@ pub struct StepInfo {
     pub summary: String,
     /// The topics of a `route`, a `lookup` or a `join`.
     pub topics: Vec<TopicName>,
-}
-
-/// A mistake in a file. Lines and columns start at 1, and a column counts characters.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, thiserror::Error)]
-#[error("line {line}, column {column}: {message}")]
-pub struct FileError {
-    pub line: usize,
-    pub column: usize,
-    pub message: String,
-    /// What the whole line should be, where that is clear.
-    pub corrected_line: Option<String>,
 }
 
 impl File {
@@ -193,29 +180,6 @@ impl Pipeline {
     pub fn warnings(&self) -> Vec<String> {
         rules::warnings(self)
     }
-}
-
-impl FileError {
-    pub(crate) fn new(at: Position, message: impl Into<String>) -> Self {
-        FileError {
-            line: at.line,
-            column: at.column,
-            message: message.into(),
-            corrected_line: None,
-        }
-    }
-
-    fn corrected(self, corrected_line: Option<String>) -> Self {
-        FileError { corrected_line, ..self }
-    }
-}
-
-/// Sorts errors and applies their limit. An alias repeats the errors of its anchor.
-pub(crate) fn reported(mut errors: Vec<FileError>) -> Vec<FileError> {
-    errors.sort();
-    errors.dedup();
-    errors.truncate(ERRORS_MAX);
-    errors
 }
 
 /// The first of each set of equal items, in their order.

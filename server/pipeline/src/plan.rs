@@ -19,8 +19,9 @@ use streams::changelog::Progress;
 use self::outline::{Outline, State, Stateless, is_same_config};
 use crate::duration::shown;
 use crate::file::chain::aggregation;
+use crate::file::error::brief;
 use crate::file::quoting::characters;
-use crate::file::summary::{self, brief};
+use crate::file::summary::{self};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Edit {

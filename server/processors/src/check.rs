@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use deployment::faults::Allowance;
+use deployment::allowance::Allowance;
 use deployment::operation::{FieldError, JoinSpec, Kind};
 use deployment::records::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX, Deployment, ProcessorName, encode_value};
 use deployment::running::{Deployed, DeploymentError};

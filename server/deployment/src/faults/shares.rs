@@ -5,7 +5,8 @@
 
 use model::{Fault, FaultCode, Timestamp};
 
-use super::{Allowance, incomplete, rounded_up};
+use super::{incomplete, rounded_up};
+use crate::allowance::Allowance;
 use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource};
 use crate::running::{ProcessorStatus, TaskStatus};
 use crate::tally::{HIGH_PERCENT, Loss, NEARLY_ALL_PERCENT, RECORDS_MIN, RecordCounts, Share};

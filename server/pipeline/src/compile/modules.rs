@@ -7,8 +7,8 @@ use expression::nearest;
 use plugin::{ModuleInfo, World};
 
 use crate::file::chain::{Body, Module, Step};
-use crate::file::summary::brief;
-use crate::file::{FileError, Pipeline, reported, rules};
+use crate::file::error::{brief, reported};
+use crate::file::{FileError, Pipeline, rules};
 
 /// The parameters with which the example aggregators choose their own keys and times.
 const KEY_PARAMETERS: [&str; 2] = ["key_field", "rekey_field"];

@@ -1,6 +1,6 @@
 //! The processors of each shape of pipeline, and the rules for modules.
 
-use deployment::faults::Allowance;
+use deployment::allowance::Allowance;
 use deployment::records::{Guarantee, decode_value, encode_value};
 use plugin::{Descriptor, Parameter, World};
 use serde_json::{Value, json};

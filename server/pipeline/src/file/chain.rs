@@ -9,9 +9,13 @@ use model::TopicName;
 use plugin::ModuleLimits;
 use plugin::script::{LINES_ABOVE, Script};
 
-use super::{FileError, Pipeline};
+use super::Pipeline;
+use super::error::FileError;
 use crate::run::SCOPE;
 use crate::yaml::Position;
+
+/// What stands for the step in the name of a first processor without state.
+pub(crate) const SOURCE: &str = "source";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Located<T> {

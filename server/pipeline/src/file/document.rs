@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use deployment::faults::Allowance;
+use deployment::allowance::Allowance;
 use deployment::records::{From as Start, Guarantee};
 use model::TopicName;
 
 use super::chain::MaxFuture;
+use super::error::brief;
 use super::expressions::Role;
 use super::reader::{DURATION_MS_MAX, Fields, Reader};
 use super::step::TOPIC_SCOPE;
-use super::summary::brief;
 use super::{FIELDS_MAX, File, PIPELINES_MAX, Pipeline, TOPICS_MAX, TopicSpec, rules, text};
 use crate::yaml::{Entry, Node, Position};
 

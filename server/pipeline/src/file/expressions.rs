@@ -5,10 +5,10 @@
 use deployment::stage::Template;
 use expression::{Aggregation, CompileError, Expression, Scope, nearest};
 
+use super::error::{FileError, brief};
 use super::quoting::{self, json_string, quoted};
 use super::reader::Reader;
-use super::summary::brief;
-use super::{FIELDS_MAX, FileError, NESTING_MAX};
+use super::{FIELDS_MAX, NESTING_MAX};
 use crate::yaml::{Entry, Node, Position, Scalar, Style, Value};
 
 /// The longest name of a field in a record.

@@ -6,8 +6,9 @@ use deployment::stage::{Action, Template};
 use expression::{Expression, Uses, ValuePath};
 use model::TopicName;
 
+use super::Pipeline;
 use super::chain::{Aggregator, Body, aggregation};
-use super::{FileError, Pipeline};
+use super::error::FileError;
 use crate::run::SCOPE;
 use crate::yaml::Position;
 

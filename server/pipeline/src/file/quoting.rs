@@ -5,7 +5,7 @@
 
 use expression::{Expression, Scope};
 
-use super::FileError;
+use super::error::FileError;
 use crate::yaml::Position;
 
 /// Longer lines get no correction.

@@ -10,10 +10,10 @@ use expression::{Scope, nearest};
 use model::TopicName;
 
 use super::chain::Located;
+use super::error::{ERRORS_MAX, FileError, brief, reported};
 use super::quoting::{self, LINE_BYTES_MAX};
 use super::source::Source;
-use super::summary::brief;
-use super::{ERRORS_MAX, FIELDS_MAX, FileError, NAME_LENGTH_MAX, reported};
+use super::{FIELDS_MAX, NAME_LENGTH_MAX};
 use crate::duration::{duration_ms, shown};
 use crate::yaml::{Entry, Node, Position, Value};
 

@@ -10,7 +10,8 @@ use expression::Expression;
 use model::TopicName;
 
 use super::chain::{Body, Join, Located, Step};
-use super::{FileError, Pipeline, ROUTES_MAX};
+use super::error::FileError;
+use super::{Pipeline, ROUTES_MAX};
 use crate::run::SCOPE;
 
 pub(super) fn of_steps(steps: &[Step]) -> Vec<FileError> {

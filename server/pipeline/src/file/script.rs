@@ -8,11 +8,12 @@ use plugin::script::{Mistake, Script};
 use plugin::{Digest, ModuleError, ModuleLimits};
 use sha2::{Digest as _, Sha256};
 
+use super::Pipeline;
 use super::chain::{Code, Located, Module, Step};
+use super::error::FileError;
 use super::quoting::split_comment;
 use super::reader::{Fields, Reader};
 use super::source::{has_content, indentation};
-use super::{FileError, Pipeline};
 use crate::yaml::{Entry, Position, Style};
 
 /// Begins the name that stands for a script among the paths of modules.

@@ -8,10 +8,10 @@ use std::ops::Range;
 use plugin::{Digest, ModuleInfo};
 
 use super::chain::Module;
+use super::error::{FileError, brief, reported};
 use super::quoting::{characters, json_string};
-use super::summary::brief;
 use super::text::same_or_written;
-use super::{FileError, Pipeline, reported, source};
+use super::{Pipeline, source};
 use crate::yaml::{Entry, Node, Position, Scalar, Style, Value};
 
 const HIDDEN: &str = "<hidden>";

@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::FILE_BYTES_MAX;
+use super::error::{ERRORS_MAX, FileError, reported};
 use super::quoting::{self, LINE_BYTES_MAX};
 use super::script::{begins_like_javascript, code_lines, outdented_code, unmarked_code};
-use super::{ERRORS_MAX, FILE_BYTES_MAX, FileError, reported};
 use crate::yaml::{self, Node, Position};
 
 /// The most syntax errors that are corrected. Each has the text parsed again.

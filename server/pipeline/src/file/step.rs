@@ -10,13 +10,12 @@ use model::TopicName;
 use plugin::ModuleLimits;
 use plugin::script::Script;
 
-use super::chain::{Aggregator, Body, Join, Located, Module, Step};
+use super::chain::{Aggregator, Body, Join, Located, Module, SOURCE, Step};
+use super::error::{FileError, brief};
 use super::expressions::Role;
 use super::reader::{Fields, Reader};
 use super::script::{SCRIPT_PREFIX, unmarked_code};
-use super::summary::brief;
-use super::{FIELDS_MAX, FileError, ROUTES_MAX, STEPS_MAX};
-use crate::compile::SOURCE;
+use super::{FIELDS_MAX, ROUTES_MAX, STEPS_MAX};
 use crate::size::{shown_size, size_argument};
 use crate::yaml::{Entry, Node, Value};
 

@@ -7,21 +7,9 @@ use model::TopicName;
 
 use super::chain::{Aggregator, Body, Module, Step};
 use super::document::GUARANTEES;
+use super::error::brief;
 use super::operation::{EMIT_MODES, JOIN_KINDS, UNITS};
 use crate::duration::shown;
-
-/// The most characters of a user's text that a message repeats.
-const BRIEF_LENGTH_MAX: usize = 120;
-
-/// A user's text on one line and of bounded length.
-pub(crate) fn brief(text: &str) -> String {
-    let words = text.split(|it: char| it.is_whitespace() || it.is_control());
-    let line = Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ");
-    match line.char_indices().nth(BRIEF_LENGTH_MAX) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line,
-    }
-}
 
 pub(super) fn of_step(step: &Step) -> String {
     brief(&match &step.body {

@@ -6,7 +6,8 @@ use deployment::stage::{Action, Source, Stage, StateAction, StateStep};
 use deployment::{Deployment, ProcessorName};
 use plugin::script::LINES_ABOVE;
 
-use crate::file::summary::{brief, of_action, of_template};
+use crate::file::error::brief;
+use crate::file::summary::{of_action, of_template};
 
 /// The time of a stage without an expression for it.
 const RECORD_TIME: &str = "timestamp";

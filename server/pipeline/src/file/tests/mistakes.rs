@@ -1,9 +1,10 @@
 //! Each mistake has one error, which says where it is and what to do.
 
 use super::{pipeline, with_steps};
+use crate::file::error::ERRORS_MAX;
 use crate::file::{
-    ERRORS_MAX, FIELDS_MAX, FILE_BYTES_MAX, File, FileError, NAME_LENGTH_MAX, NESTING_MAX, PIPELINES_MAX, Pipeline,
-    ROUTES_MAX, STEPS_MAX,
+    FIELDS_MAX, FILE_BYTES_MAX, File, FileError, NAME_LENGTH_MAX, NESTING_MAX, PIPELINES_MAX, Pipeline, ROUTES_MAX,
+    STEPS_MAX,
 };
 
 const GLOBAL: &str = "window: { type: global }, fields: { n: count() }";
