@@ -39,6 +39,7 @@ mod options;
 mod outcome;
 mod recent_lookups;
 mod restore;
+mod row_parts;
 mod schedule;
 mod setback;
 mod stage;

@@ -11,9 +11,10 @@ use deployment::time_fields::TimeField;
 use model::{Offset, Timestamp};
 use plugin::calendar::unix_millis;
 use plugin::json_field::{JsonFields, split_unit};
-use plugin::{Batch, Header, Keys, Rejection, Row};
+use plugin::{Batch, Header, Keys, Row};
 
 use super::operator::Core;
+use super::row_parts::{header_bytes, headers, reasons};
 use super::setback::Setback;
 use super::stage::ResultCounts;
 use super::step::Step;
@@ -555,34 +556,9 @@ fn letter(row: &Row<'_>, reason: String) -> DeadLetter {
     }
 }
 
-/// A copy of a row's headers. Invalid UTF-8 in names is replaced.
-pub(super) fn headers(row: &Row<'_>) -> Vec<Header> {
-    let header = |(name, value): (&[u8], Option<&[u8]>)| Header {
-        name: plugin::error::lossy(name).into_owned().into(),
-        value: value.map(Bytes::copy_from_slice),
-    };
-    row.headers().map(header).collect()
-}
-
-pub(super) fn header_bytes(headers: &[Header]) -> usize {
-    let size = |header: &Header| header.name.len() + header.value.as_ref().map_or(0, Bytes::len);
-    headers.iter().map(size).sum()
-}
-
 pub(super) fn result_size_bytes(result: &ResultRow, options: &TaskOptions) -> usize {
     let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
     let window = result.window.zip(options.definition.emit());
     let window_bytes = window.map_or(0, |(window, emit)| window_header_bytes(window, emit));
     length(&result.key) + length(&result.value) + window_bytes + header_bytes(&result.headers)
-}
-
-/// Maps each rejected row to its first reason.
-pub(super) fn reasons(rejections: &[Rejection]) -> BTreeMap<usize, String> {
-    let mut reasons = BTreeMap::new();
-    for rejection in rejections {
-        reasons
-            .entry(rejection.row as usize)
-            .or_insert_with(|| rejection.reason.clone());
-    }
-    reasons
 }

@@ -17,7 +17,8 @@ use plugin::state::{Clock, SharedState, StatePage, StateQuery, Timer};
 use plugin::{Batch, CallError, Output, OutputBounds, Row, Transform};
 
 use super::operator::{Core, Operator};
-use super::outcome::{Outcome, header_bytes, headers, reasons};
+use super::outcome::Outcome;
+use super::row_parts::{header_bytes, headers, reasons};
 use super::setback::{Halt, Setback};
 use super::step::Step;
 use super::work::Remedy;

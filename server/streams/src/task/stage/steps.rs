@@ -6,7 +6,7 @@ use deployment::stage::{Action, CountChange, Fate, INPUT_BLAME, Step, Steps};
 use model::Timestamp;
 use plugin::{Batch, CallError, Output, OutputRow, Row, Trap, TrapKind};
 
-use crate::task::outcome::{headers, reasons};
+use crate::task::row_parts::{headers, reasons};
 
 pub(super) struct StepList {
     /// `None` passes each row on.

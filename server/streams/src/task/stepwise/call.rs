@@ -17,7 +17,8 @@ use crate::task::busy_keys::BusyKey;
 use crate::task::entries::{Entries, Layers};
 use crate::task::entry_format::Stored;
 use crate::task::operator::{Core, Plugin};
-use crate::task::outcome::{Assigned, Outcome, reasons};
+use crate::task::outcome::{Assigned, Outcome};
+use crate::task::row_parts::reasons;
 use crate::task::setback::Setback;
 
 pub(super) struct Call<'a> {

@@ -15,7 +15,7 @@ use super::call::Call;
 use super::{Event, Pattern};
 use crate::task::Refused;
 use crate::task::entry_format::{Key, Stored, Table};
-use crate::task::outcome::headers;
+use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
 
 pub(super) struct Rekey {

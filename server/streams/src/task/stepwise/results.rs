@@ -8,7 +8,7 @@ use plugin::{Batch, BatchBuilder, Firing, FiringReason, Header, NULL, Output, Ou
 use super::call::Call;
 use crate::task::fire::fire;
 use crate::task::operator::Plugin;
-use crate::task::outcome::{header_bytes, reasons};
+use crate::task::row_parts::{header_bytes, reasons};
 use crate::task::setback::Setback;
 use crate::task::{DeadLetter, DeadLetterSource, ResultRow};
 

@@ -23,7 +23,7 @@ use crate::definition::StreamStream;
 use crate::store::StoreError;
 use crate::task::entries::Entries;
 use crate::task::entry_format::{Key, Parts, Stored, Table};
-use crate::task::outcome::headers;
+use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
 use crate::task::{DeadLetterSource, Refused};
 

@@ -25,7 +25,7 @@ use crate::task::DeadLetterSource;
 use crate::task::delay::DELAY_ERROR_MS;
 use crate::task::entries::{Entries, Layers, successor};
 use crate::task::entry_format::{Key, Parts, Stored, Table};
-use crate::task::outcome::headers;
+use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
 
 /// The length of a null header value.

@@ -15,7 +15,7 @@ use super::stream_stream::{is_preserved, side_table};
 use super::{Event, Pattern};
 use crate::task::DeadLetterSource;
 use crate::task::entry_format::{Key, Stored};
-use crate::task::outcome::headers;
+use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
 
 pub(super) struct TableTable {
