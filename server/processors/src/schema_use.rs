@@ -303,3 +303,10 @@ pub(crate) fn refusal(field: &'static str, error: &schemas::store::Error) -> Err
         _ => Error::field(field, error.to_string()),
     }
 }
+
+#[inline]
+pub(crate) fn may_name_schema<'a>(key: Option<&[u8]>, mut header_names: impl Iterator<Item = &'a [u8]>) -> bool {
+    // A small 64-bit number looks like the id 0, which no schema has.
+    let has_prefix = |key| Framed::of(key, None).is_some_and(|it| it.key != SchemaKey::Id(0));
+    key.is_some_and(|key| has_prefix(key) || header_names.any(|it| it == Part::Key.header()))
+}

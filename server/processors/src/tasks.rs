@@ -20,6 +20,7 @@
 //! In a pipeline, `stage` trims the repartition topic and makes a writer wait that is far ahead. `pace` keeps the writers on one
 //! node in step, so that readers need not fetch their records twice. `tables` holds the lookup tables.
 
+mod answers;
 mod board;
 mod changelog;
 mod closing;
@@ -28,11 +29,13 @@ mod conversion;
 mod dead_letters;
 mod ends;
 mod fencing;
+mod halt;
 mod inputs;
 mod key_schemas;
 mod landmarks;
 mod launch;
 mod local_store;
+mod lookups;
 mod on_worker;
 mod pace;
 mod parts;

@@ -23,8 +23,9 @@ use tracing::warn;
 
 use super::changelog;
 use super::dead_letters::{self, own_headers};
+use super::halt::Halt;
 use super::restore::COMMIT_BYTES_MIN;
-use super::run::{Halt, Job};
+use super::run::Job;
 use super::task_log::CommitError;
 
 /// The maximum number of dropped rows logged individually per step.

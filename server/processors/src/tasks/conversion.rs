@@ -6,8 +6,9 @@ use model::{Offset, TopicName};
 use plugin::schemas::InputFormat;
 use streams::ResultRow;
 
+use super::halt::Halt;
 use super::rows::Step;
-use super::run::{Halt, Job};
+use super::run::Job;
 use crate::schema_use::{Encoder, TopicSchemas};
 
 impl Job {

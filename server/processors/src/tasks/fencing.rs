@@ -8,8 +8,9 @@ use model::causes::describe;
 use plugin::logs::Level;
 use tokio::time::timeout;
 
+use super::halt::Halt;
 use super::parts::producer_options;
-use super::run::{Halt, Job};
+use super::run::Job;
 
 /// After this, the status says what the task waits for.
 const SILENT_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -19,9 +19,11 @@ use streams::Task;
 use tracing::warn;
 
 use super::changelog::Epochs;
+use super::halt::Halt;
+use super::landmarks::{LandmarkReader, Landmarks};
 use super::queries::Query;
 use super::rows::{Step, Steps};
-use super::run::{Halt, Job};
+use super::run::Job;
 use super::step_size::StepSize;
 use super::turns::{TaskTurn, need_turn};
 
@@ -143,6 +145,34 @@ impl Inputs {
 }
 
 impl Job {
+    /// Call it before each commit. A task whose inputs have ids needs no landmarks.
+    pub(super) async fn renew_landmarks(&mut self) -> Result<(), Halt> {
+        if !self.ids.input.is_zero() {
+            self.inputs.landmarks = Landmarks::default();
+            return Ok(());
+        }
+
+        let renewed = self.landmark_reader().renewed(self.inputs.landmarks).await?;
+        self.check_landmarks().await?;
+        self.inputs.landmarks = renewed;
+        Ok(())
+    }
+
+    pub(super) async fn check_landmarks(&self) -> Result<(), Halt> {
+        if self.landmark_reader().is_replaced(self.inputs.landmarks).await? {
+            return Err(self.other_input());
+        }
+        Ok(())
+    }
+
+    fn landmark_reader(&self) -> LandmarkReader<'_> {
+        LandmarkReader {
+            client: &self.parts.client,
+            owner: &self.owner,
+            inputs: &self.inputs.partitions,
+        }
+    }
+
     /// Waits for rows, at most until the task's deadline.
     pub(super) async fn read(
         &self,

@@ -7,11 +7,13 @@ use std::time::Duration;
 use model::TopicName;
 use pipeline::file::Pipeline;
 use registry::Wanted;
+use schemas::Part;
 use schemas::store::{Code, Deleted, Which};
-use schemas::{Framed, Part, SchemaKey};
 
+use super::halt::Halt;
 use super::rows::Step;
-use super::run::{Halt, Job};
+use super::run::Job;
+use crate::schema_use::may_name_schema;
 
 /// Binary keys can look as if they named a schema. The registry is asked about them this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -68,11 +70,4 @@ impl Job {
         }
         Ok(())
     }
-}
-
-#[inline]
-pub(super) fn may_name_schema<'a>(key: Option<&[u8]>, mut header_names: impl Iterator<Item = &'a [u8]>) -> bool {
-    // A small 64-bit number looks like the id 0, which no schema has.
-    let has_prefix = |key| Framed::of(key, None).is_some_and(|it| it.key != SchemaKey::Id(0));
-    key.is_some_and(|key| has_prefix(key) || header_names.any(|it| it == Part::Key.header()))
 }

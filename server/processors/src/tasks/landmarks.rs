@@ -11,13 +11,13 @@
 
 use std::fmt;
 
-use client::{FetchLimits, Fetched, Isolation, Start};
+use client::{CallContext, Client, FetchLimits, Fetched, Isolation, Start};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, TopicPartition};
 use sha2::{Digest as _, Sha256};
 
-use super::run::{Halt, Job};
+use super::halt::Halt;
 
 /// For the input, and for the right side of a join.
 pub(super) type Landmarks = [Option<Landmark>; 2];
@@ -58,36 +58,35 @@ impl fmt::Display for Landmark {
     }
 }
 
-impl Job {
-    /// Call it before each commit. A task whose inputs have ids needs no landmarks.
-    pub(super) async fn renew_landmarks(&mut self) -> Result<(), Halt> {
-        if !self.ids.input.is_zero() {
-            self.inputs.landmarks = Landmarks::default();
-            return Ok(());
-        }
+/// Reads the landmarks of a task's inputs.
+pub(super) struct LandmarkReader<'a> {
+    pub(super) client: &'a Client,
+    pub(super) owner: &'a CallContext,
+    pub(super) inputs: &'a [TopicPartition],
+}
 
-        let mut renewed = self.inputs.landmarks;
-        for (input, landmark) in self.inputs.partitions.iter().zip(&mut renewed) {
+impl LandmarkReader<'_> {
+    /// The landmarks at the current ends of the inputs.
+    pub(super) async fn renewed(&self, mut landmarks: Landmarks) -> Result<Landmarks, Halt> {
+        for (input, landmark) in self.inputs.iter().zip(&mut landmarks) {
             let fetched = self.fetch_one(input, Start::Last(1)).await;
             let fetched = fetched.map_err(|error| Halt::Again(describe(&error)))?;
             // If retention has emptied the topic, the old landmark still tells it from a new one.
             *landmark = fetched.records.first().map(Landmark::of).or(*landmark);
         }
-
-        self.check_landmarks().await?;
-        self.inputs.landmarks = renewed;
-        Ok(())
+        Ok(landmarks)
     }
 
-    pub(super) async fn check_landmarks(&self) -> Result<(), Halt> {
-        for (input, landmark) in self.inputs.partitions.iter().zip(self.inputs.landmarks) {
+    /// Whether one of the inputs is another topic than the one that its landmark was taken from.
+    pub(super) async fn is_replaced(&self, landmarks: Landmarks) -> Result<bool, Halt> {
+        for (input, landmark) in self.inputs.iter().zip(landmarks) {
             if let Some(landmark) = landmark
                 && self.contradicts(input, landmark).await?
             {
-                return Err(self.other_input());
+                return Ok(true);
             }
         }
-        Ok(())
+        Ok(false)
     }
 
     async fn contradicts(&self, input: &TopicPartition, landmark: Landmark) -> Result<bool, Halt> {
@@ -112,6 +111,6 @@ impl Job {
             isolation: Isolation::ReadUncommitted,
             ..FetchLimits::default()
         };
-        self.parts.client.fetch(&self.owner, input, start, &limits).await
+        self.client.fetch(self.owner, input, start, &limits).await
     }
 }

@@ -11,8 +11,9 @@ use deployment::Deployment;
 use deployment::records::Guarantee;
 use model::causes::describe;
 
+use super::halt::Halt;
 use super::parts::TaskParts;
-use super::run::{Halt, Job};
+use super::run::Job;
 
 const POLICY_KEY: &str = "cleanup.policy";
 

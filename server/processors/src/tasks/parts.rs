@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
 use deployment::placement::Placement;
+use memory::{Budget, Turns};
 use tokio::sync::Semaphore;
 
 use super::board::TaskBoard;
 use super::local_store::Stores;
 use super::pace::Pace;
 use super::tables::Tables;
-use super::turns::turns_of_node;
 use crate::coders::Coders;
 use crate::deployments::Deployments;
 use crate::modules::Modules;
@@ -21,6 +21,13 @@ use crate::plugins::Plugins;
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(15);
 /// The maximum unacknowledged bytes of a producer. All tasks without transactions share one.
 const DELIVERY_BYTES_MAX: usize = 16 << 20;
+/// A task holds about 4 MiB in its turn, so all turns take an eighth of the budget.
+const BUDGET_BYTES_PER_TURN: usize = 32 << 20;
+/// One processor gets three of four turns at most.
+const TURNS_MIN: usize = 4;
+const TURNS_MAX: usize = 1 << 16;
+/// A step of a slow plugin can take seconds.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 pub(super) fn producer_options() -> ProducerOptions {
     ProducerOptions {
@@ -45,7 +52,7 @@ pub(crate) struct TaskParts {
     /// Apart from those of the gateway, so that no request waits behind a backlog.
     pub(super) coders: Arc<Coders>,
     pub(super) tables: Tables,
-    pub(super) turns: Arc<memory::Turns>,
+    pub(super) turns: Arc<Turns>,
     pub(super) pace: Pace,
     /// One permit per core. Limits how many tasks compute at a time.
     pub(super) cores: Arc<Semaphore>,
@@ -74,4 +81,10 @@ impl TaskParts {
             cores: Arc::new(Semaphore::new(cores)),
         }
     }
+}
+
+/// See [`turns`](super::turns).
+fn turns_of_node() -> Turns {
+    let count = Budget::of_process().limit_bytes() / BUDGET_BYTES_PER_TURN;
+    Turns::new(count.clamp(TURNS_MIN, TURNS_MAX), STALLED_AFTER)
 }

@@ -31,9 +31,10 @@ use streams::{
 use tracing::warn;
 
 use super::changelog;
+use super::halt::Halt;
 use super::landmarks::Landmarks;
 use super::local_store::LocalStore;
-use super::run::{Halt, Job};
+use super::run::Job;
 use super::stage::{start_plugins, writers};
 use crate::check::{instance_settings, options as task_options};
 

@@ -32,6 +32,7 @@ use super::board::TaskEntry;
 use super::changelog::{Epochs, Ids, input_id};
 use super::closing::ClosingWatch;
 use super::ends::refresh_ends;
+use super::halt::Halt;
 use super::inputs::{Inputs, Read};
 use super::landmarks::Landmarks;
 use super::launch::{Command, Launch, panic_text};
@@ -50,19 +51,6 @@ const LAST_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 const RIGHTS_INTERVAL: Duration = Duration::from_millis(250);
 /// A task keeps this much cache however short memory is. With less, it would write its store after almost every call.
 const CACHE_BYTES_MIN: usize = 1 << 20;
-
-/// The reason why a run is interrupted.
-#[derive(Debug)]
-pub(super) enum Halt {
-    /// The supervisor requested a stop.
-    Asked(Option<String>),
-    /// A transient error. The task is restored and retries.
-    Again(String),
-    /// The local store failed. It is wiped and restored from the changelog.
-    Store(String),
-    /// A permanent error.
-    Stop(String),
-}
 
 /// A call into a task.
 pub(super) enum Call {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{CallContext, Client, FetchLimits, Fetched, Isolation, Start};
+use client::{CallContext, Client, FetchLimits, Fetched, Start};
 use deployment::placement::{Layout, Placement, TopicLayout};
 use deployment::stage::LookupTable;
 use memory::{Charge, Purpose, Shortage, Turns};
@@ -16,18 +16,16 @@ use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
 use plugin::Host;
-use security::Operation;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use super::key_schemas::may_name_schema;
+use super::halt::Halt;
 use super::parts::TaskParts;
-use super::run::{Halt, Job};
 use crate::coders::records::{Misfit, Serdes};
 use crate::coders::{Coders, Role};
 use crate::layout_watch::await_layout;
-use crate::schema_use::{TopicSchemas, value_and_header};
+use crate::schema_use::{TopicSchemas, may_name_schema, value_and_header};
 
 /// The memory for one table. A task that needs a larger one stops.
 const TABLE_BYTES_MAX: usize = 256 << 20;
@@ -36,8 +34,6 @@ const ENTRY_OVERHEAD_BYTES: usize = 160;
 const FETCH_WAIT: Duration = Duration::from_secs(5);
 const FETCH_BYTES_MAX: usize = 256 << 10;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// How often a task that waits for a table looks for a command.
-const COMMAND_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(super) struct Tables(Mutex<Vec<Weak<Table>>>);
@@ -46,7 +42,7 @@ pub(super) struct Tables(Mutex<Vec<Weak<Table>>>);
 pub(super) struct Table {
     pub(super) topic: TopicName,
     layout: TopicLayout,
-    serdes: Serdes,
+    pub(super) serdes: Serdes,
     contents: Arc<Contents>,
     follower: AbortHandle,
 }
@@ -58,7 +54,7 @@ struct Contents {
 }
 
 #[derive(Default)]
-struct Progress {
+pub(super) struct Progress {
     /// The next offset of each partition that has been fetched.
     positions: BTreeMap<PartitionIndex, Offset>,
     /// Why partitions cannot be read at the moment.
@@ -92,51 +88,9 @@ struct Version {
     flaw: Option<Box<str>>,
 }
 
-impl Job {
-    /// Returns when the stage's tables have all records that their topics have now.
-    pub(super) async fn load_tables(&mut self) -> Result<(), Halt> {
-        let (parts, mut tables) = (self.parts.clone(), Vec::new());
-        for topic in self.deployment.stage.iter().flat_map(|stage| stage.lookup_topics()) {
-            let allowed = parts.client.authorize(&self.owner, Operation::Read, topic);
-            allowed.map_err(|error| unreadable(topic, &describe(&error)))?;
-            let table = parts.tables.get(&parts, topic, self.serdes_of(topic));
-            tables.push(table.ok_or_else(|| unreadable(topic, "the topic does not exist"))?);
-        }
-        // The task keeps them while it backs off, so that they are not read again.
-        self.stage.tables.clone_from(&tables);
-        for table in tables {
-            let mut progress = table.contents.progress.subscribe();
-            for partition in partitions(&table.topic, table.layout) {
-                let end = parts
-                    .client
-                    .position(&parts.context, &partition, Start::Latest, Isolation::ReadUncommitted);
-                let end = end.await.map_err(|error| unreadable(&table.topic, &describe(&error)))?;
-                while !table.has_reached(partition.partition, end) {
-                    self.check_commands()?;
-                    table.check()?;
-                    drop(timeout(COMMAND_INTERVAL, progress.changed()).await);
-                }
-            }
-        }
-        self.check_tables()
-    }
-
-    /// # Errors
-    /// If a table does not follow its topic.
-    pub(super) fn check_tables(&self) -> Result<(), Halt> {
-        for table in &self.stage.tables {
-            table.check()?;
-            if table.serdes != self.serdes_of(&table.topic) {
-                return Err(unreadable(&table.topic, "its serdes have changed"));
-            }
-        }
-        Ok(())
-    }
-}
-
 impl Tables {
     /// `None` if the topic does not exist.
-    fn get(&self, parts: &TaskParts, topic: &TopicName, serdes: Serdes) -> Option<Arc<Table>> {
+    pub(super) fn get(&self, parts: &TaskParts, topic: &TopicName, serdes: Serdes) -> Option<Arc<Table>> {
         let layout = parts.placement.layout().topic(topic.as_str())?;
         let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         tables.retain(|table| table.strong_count() > 0);
@@ -184,12 +138,21 @@ impl Table {
         entries.may_have_key_schemas
     }
 
-    fn has_reached(&self, partition: PartitionIndex, end: Offset) -> bool {
+    pub(super) fn partitions(&self) -> Vec<TopicPartition> {
+        partitions(&self.topic, self.layout)
+    }
+
+    /// Changes whenever the table has read more, or has failed.
+    pub(super) fn progress(&self) -> watch::Receiver<Progress> {
+        self.contents.progress.subscribe()
+    }
+
+    pub(super) fn has_reached(&self, partition: PartitionIndex, end: Offset) -> bool {
         let progress = self.contents.progress.borrow();
         progress.positions.get(&partition).is_some_and(|next| *next >= end)
     }
 
-    fn check(&self) -> Result<(), Halt> {
+    pub(super) fn check(&self) -> Result<(), Halt> {
         let progress = self.contents.progress.borrow();
         match (&progress.end, progress.failures.values().next()) {
             (Some(End::TooLarge), _) if table_bytes_max() < TABLE_BYTES_MAX => Err(Halt::Stop(format!(
@@ -453,7 +416,7 @@ fn partitions(topic: &TopicName, layout: TopicLayout) -> Vec<TopicPartition> {
     indexes.map(|index| topic.partition(index)).collect()
 }
 
-fn unreadable(topic: &TopicName, cause: &str) -> Halt {
+pub(super) fn unreadable(topic: &TopicName, cause: &str) -> Halt {
     Halt::Again(format!("cannot read the lookup table of topic {topic}: {cause}"))
 }
 

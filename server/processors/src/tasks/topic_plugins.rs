@@ -14,8 +14,9 @@ use model::{Offset, TopicName};
 use plugin::schemas::{Decoder, SCHEMA_HEADER};
 use streams::{DeadLetter, DeadLetterSource};
 
+use super::halt::Halt;
 use super::rows::Step;
-use super::run::{Halt, Job};
+use super::run::Job;
 use crate::changes::Shadow;
 use crate::coders::records::{Draft, Serdes};
 use crate::coders::{Bound, PluginUnavailable, Role};

@@ -7,24 +7,18 @@ use std::time::{Duration, Instant};
 
 use client::fetcher::record_bytes;
 use futures_util::FutureExt;
-use memory::{Budget, Turn, Turns};
+use memory::Turn;
 use model::record_batch::Record;
 use streams::Task;
 use tokio::task::JoinSet;
 use tokio::task::coop::unconstrained;
 use tokio::time::sleep;
 
+use super::halt::Halt;
 use super::inputs::Inputs;
-use super::run::{Call, Halt, Job};
+use super::run::{Call, Job};
 use super::step_size::StepSize;
 
-/// A task holds about 4 MiB in its turn, so all turns take an eighth of the budget.
-const BUDGET_BYTES_PER_TURN: usize = 32 << 20;
-/// One processor gets three of four turns at most.
-const TURNS_MIN: usize = 4;
-const TURNS_MAX: usize = 1 << 16;
-/// A step of a slow plugin can take seconds.
-const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// The end of a turn can cost a commit and a fetch.
 const TURN_TIME: Duration = Duration::from_millis(250);
 const LIGHT_FETCH_BYTES_MAX: usize = 64 << 10;
@@ -36,11 +30,6 @@ pub(super) struct TaskTurn {
     since: Instant,
     /// Whether other tasks are probably waiting too.
     pub(super) has_waited: bool,
-}
-
-pub(super) fn turns_of_node() -> Turns {
-    let count = Budget::of_process().limit_bytes() / BUDGET_BYTES_PER_TURN;
-    Turns::new(count.clamp(TURNS_MIN, TURNS_MAX), STALLED_AFTER)
 }
 
 pub(super) fn need_turn(records: &[Record]) -> bool {
