@@ -27,8 +27,8 @@ use security::tokens::{Kind, Stored, Token};
 use security::{Accounts, Authorizer, Interface, Outdated, Principal};
 use tokio::time::{Instant, sleep};
 
+use crate::connection::ConnectionEnds;
 use crate::consumers::FORWARDED_TO;
-use crate::guard::ConnectionEnds;
 use crate::problem::Problem;
 use cluster_passwords::{Accepted, ClusterPasswords};
 use passwords::Passwords;

@@ -12,8 +12,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use utoipa::ToSchema;
 
-use crate::schema_reading::RecordSchema;
-
 /// The representation of a key or value in JSON.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -108,6 +106,18 @@ impl Format {
             Err(error) => Rendered::bytes(stored, error),
         }
     }
+}
+
+/// The schema of a key or value. A write needs only some of the fields, and uses the latest version of the topic's subject by default.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordSchema {
+    pub id: Option<i32>,
+    pub subject: Option<String>,
+    pub version: Option<i32>,
+    /// The full name of a Protobuf message. A write uses the file's first by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
 }
 
 /// A rendered key or value. All fields are `None` for null.

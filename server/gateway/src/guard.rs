@@ -5,7 +5,6 @@
 //! takes any type, from senders that are not web pages.
 
 use std::fmt::Write;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -17,10 +16,10 @@ use axum::http::header::{
 };
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use client::CallContext;
-use security::{ForwardingKeys, Principal};
+use security::ForwardingKeys;
 use tokio::time::timeout;
 
 use crate::accepted::accepts;
@@ -28,12 +27,12 @@ use crate::authentication::cookies::CSRF;
 use crate::authentication::forwarded::{self, CALLER};
 use crate::authentication::{LOGIN_PATH, unauthenticated};
 use crate::bodies::{NDJSON, unsupported};
+use crate::connection::ConnectionEnds;
 use crate::gateway::Shared;
 use crate::idempotency;
 use crate::problem::{PROBLEM_JSON, Problem};
-use crate::response_memory::Unsent;
 use crate::rest_proxy_errors::{REGISTRY_JSON, V2_JSON, Version};
-use crate::routes::Endpoint;
+use crate::routes::endpoint::Endpoint;
 use crate::{compression, cors};
 
 pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -54,23 +53,6 @@ const RECORDS_ROUTES: [&str; 7] = [
 const REQUEST_ID_BYTES_MAX: usize = 128;
 /// Bytes per header for the colon, space and line ending.
 const HEADER_OVERHEAD_BYTES: usize = 4;
-
-/// The two ends of a request's connection.
-#[derive(Clone, Debug)]
-pub(crate) struct ConnectionEnds {
-    /// [`finish`] replaces it with the one who has logged in.
-    pub(crate) caller: CallContext,
-    /// The user that the client's certificate names.
-    pub(crate) certified: Option<Principal>,
-    pub(crate) local: SocketAddr,
-    pub(crate) unsent: Unsent,
-}
-
-impl ConnectionEnds {
-    pub(crate) fn of(request: &Extensions) -> &Self {
-        request.get().expect("the server adds it to each request")
-    }
-}
 
 /// What follows from a route's path. It is worked out once, not for each request.
 pub(crate) struct RouteTraits {

@@ -10,6 +10,7 @@ pub mod base_url;
 pub mod bodies;
 pub mod compaction;
 mod compression;
+mod connection;
 pub mod consumers;
 mod cors;
 mod csv;

@@ -17,8 +17,7 @@ use deployment::ProcessorName;
 use model::BrokerId;
 use plugin::logs::{KEPT_BYTES_MAX, KEPT_ENTRIES_MAX, Logs};
 
-use crate::consumers::Forwarded;
-use crate::gateway::Shared;
+use crate::consumers::{Forwarded, Peers};
 use crate::problem::Problem;
 
 /// The merged log that was read least recently makes room. It is built again at its next read.
@@ -59,14 +58,15 @@ impl MergedLogs {
     /// Returns up to `limit` entries from `from` on, or without `from` the newest ones. `own` is this node's log.
     pub async fn read(
         &self,
-        gateway: &Shared,
+        peers: &Peers,
         caller: &CallContext,
         name: &ProcessorName,
         own: &Arc<Logs>,
         from: Option<u64>,
         limit: usize,
     ) -> Result<LogEntries, Problem> {
-        let (log, own_id) = (self.of(own), gateway.node_id);
+        let log = self.of(own);
+        let own_id = peers.own_id();
         let positions: BTreeMap<_, _> = lock(&log).sources.iter().map(|(id, it)| (*id, it.next)).collect();
         let position = |broker| positions.get(&broker).copied().unwrap_or(0);
         let request = |broker| {
@@ -77,11 +77,7 @@ impl MergedLogs {
             .body(Bytes::new())
             .expect("a processor's name needs no escapes")
         };
-        let answers = gateway
-            .consumers
-            .peers
-            .ask_all(caller, request, BROKER_WAIT_MAX)
-            .await?;
+        let answers = peers.ask_all(caller, request, BROKER_WAIT_MAX).await?;
         let mut fetched = vec![Fetched {
             broker: own_id,
             from: position(own_id),

@@ -8,11 +8,9 @@ use model::record_batch::{Record, RecordHeader};
 use registry::{Registry, Wanted};
 use schemas::store::{Code, Deleted, Source, Version, Which};
 use schemas::{Framed, Part, Schema, SchemaKey, Style};
-use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
-use crate::format::{Format, Rendered};
+use crate::format::{Format, RecordSchema, Rendered};
 use crate::problem::Problem;
 use crate::schema_access::SchemaUser;
 
@@ -22,18 +20,6 @@ const SCHEMAS_MAX: usize = 1000;
 pub(crate) const ID_PREFIX_BYTES: usize = 5;
 /// A few bytes can decode to megabytes.
 const PAGE_BYTES_MAX: usize = 64 << 20;
-
-/// The schema of a key or value. A write needs only some of the fields, and uses the latest version of the topic's subject by default.
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RecordSchema {
-    pub id: Option<i32>,
-    pub subject: Option<String>,
-    pub version: Option<i32>,
-    /// The full name of a Protobuf message. A write uses the file's first by default.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub message: Option<String>,
-}
 
 /// How records are decoded.
 #[derive(Clone, Copy)]

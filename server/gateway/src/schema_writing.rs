@@ -11,10 +11,11 @@ use schemas::store::{Candidate, Code, Deleted, Store, Version, Which};
 use schemas::{Format, Part, Schema, SchemaKey, Style};
 use security::Operation::{Describe, Write};
 
+use crate::format::RecordSchema;
 use crate::gateway::Shared;
 use crate::problem::{Problem, RecordProblem};
 use crate::schema_access::SchemaUser;
-use crate::schema_reading::{RecordSchema, parsed};
+use crate::schema_reading::parsed;
 use crate::streaming_produce::Drafted;
 
 /// The different schemas of the records that are encoded together.

@@ -33,8 +33,8 @@ use tokio::time::{sleep, timeout};
 use tower_service::Service;
 
 use crate::authentication::{Logins, tokens};
+use crate::connection::ConnectionEnds;
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
-use crate::guard::ConnectionEnds;
 use crate::receipt::Receipt;
 use crate::response_memory::Unsent;
 use crate::routes::{self, Route};

@@ -114,7 +114,8 @@ async fn read(
     limit: usize,
 ) -> Result<LogEntries, Problem> {
     let own = gateway.plugins.logs(name).ok_or_else(|| unknown(name))?;
-    gateway.merged_logs.read(gateway, caller, name, &own, from, limit).await
+    let peers = &gateway.consumers.peers;
+    gateway.merged_logs.read(peers, caller, name, &own, from, limit).await
 }
 
 struct Stream {

@@ -114,6 +114,10 @@ impl Peers {
         }
     }
 
+    pub(crate) fn own_id(&self) -> Option<BrokerId> {
+        self.own
+    }
+
     pub async fn cluster_id(&self) -> Result<&str, client::Error> {
         let ask = || async {
             self.client

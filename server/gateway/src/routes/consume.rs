@@ -23,12 +23,12 @@ use super::{positions, stream};
 use crate::accepted::accepts;
 use crate::bodies::{JSON, NDJSON};
 use crate::decoded::Renderer;
-use crate::format::{Format, ReadFormat, Rendered, push_on_one_line};
+use crate::format::{Format, ReadFormat, RecordSchema, Rendered, push_on_one_line};
 use crate::gateway::Gateway;
 use crate::isolation::{IsolationLevel, isolation};
 use crate::problem::{Document, Problem};
 use crate::read::{Cursor, From, Reader};
-use crate::schema_reading::{Decoding, RecordSchema};
+use crate::schema_reading::Decoding;
 use crate::search::{Conditions, Matcher};
 
 const LIMIT_DEFAULT: usize = 100;

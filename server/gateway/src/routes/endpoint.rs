@@ -15,13 +15,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, any};
 use futures_util::future::BoxFuture;
 
-use super::{Route, Rule, access, forwarding};
+use super::access::{self, Rule};
+use super::forwarding;
+use super::route::{Handler, Route};
 use crate::gateway::Gateway;
 use crate::guard::{self, RouteTraits};
 use crate::metrics::RouteMetrics;
 use crate::problem::Problem;
-
-pub type Handler = fn(Request, Gateway) -> BoxFuture<'static, Response>;
 
 pub(crate) struct Endpoint {
     pub(crate) gateway: Gateway,

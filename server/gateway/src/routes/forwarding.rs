@@ -18,8 +18,8 @@ use client::CallContext;
 use client::http::percent_encoded;
 use model::BrokerId;
 
-use super::endpoint::Handler;
 use super::parameters::caller_of;
+use super::route::Handler;
 use crate::bodies::SmallBody;
 use crate::consumers::{Api, ConsumerId, FORWARDED_TO, Forwarded, Search};
 use crate::gateway::{Gateway, Shared};

@@ -12,8 +12,8 @@ use model::{BrokerId, GroupId, TopicName};
 use plugin::Digest;
 use serde::de::DeserializeOwned;
 
+use crate::connection::ConnectionEnds;
 use crate::gateway::Gateway;
-use crate::guard::ConnectionEnds;
 use crate::openapi::query_parameters;
 use crate::problem::Problem;
 

@@ -14,7 +14,8 @@ use security::quotas::QuotaKind;
 use tokio::time::sleep;
 
 use super::endpoint::Next;
-use crate::guard::{ConnectionEnds, has_records, is_poll};
+use crate::connection::ConnectionEnds;
+use crate::guard::{has_records, is_poll};
 use crate::problem::Problem;
 use crate::rest_proxy_errors::Version;
 

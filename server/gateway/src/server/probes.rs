@@ -12,8 +12,9 @@ use serde_json::json;
 use tokio::sync::watch;
 
 use crate::authentication::{Authenticator, Logins};
+use crate::connection::ConnectionEnds;
 use crate::gateway::{Build, Figures, Limits, Readiness};
-use crate::guard::{ConnectionEnds, add_challenge, next_request_id, the_host};
+use crate::guard::{add_challenge, next_request_id, the_host};
 use crate::hosts::AllowedHosts;
 use crate::metrics::Metrics;
 use crate::problem::Problem;

@@ -15,12 +15,11 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::bodies::at_most;
-use crate::format::Format;
+use crate::format::{Format, RecordSchema};
 use crate::gateway::Gateway;
 use crate::problem::{Problem, RecordProblem};
 use crate::routes::outgoing::{Outgoing, WriteFormats};
 use crate::routes::time_field;
-use crate::schema_reading::RecordSchema;
 use crate::schema_writing::{Choice, Encoder, Pending};
 use crate::streaming_produce::{Drafted, Settled};
 
