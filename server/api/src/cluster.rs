@@ -1,10 +1,10 @@
 //! The nodes, the quorum, the health and the partition moves of a cluster.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The nodes of the cluster, its controller quorum and its faults.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct ClusterStatus {
     pub cluster_id: String,
     /// The registered brokers and the voters, sorted by id.
@@ -19,13 +19,13 @@ pub struct ClusterStatus {
 }
 
 /// A node of the cluster.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct NodeStatus {
     pub id: i32,
     /// `broker`, `controller` or both.
-    pub roles: Vec<&'static str>,
+    pub roles: Vec<String>,
     /// `running`; for a broker also `fenced` or `unreachable`; for a dedicated controller also `lagging`.
-    pub state: &'static str,
+    pub state: String,
     /// The address for clients, or that of a dedicated controller.
     #[schema(required)]
     pub address: Option<String>,
@@ -37,7 +37,7 @@ pub struct NodeStatus {
 }
 
 /// A broker's share of the partitions, and its disks.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct BrokerStatus {
     pub fenced: bool,
     /// Whether it takes no new replicas, as after a drain. Null unless it is running.
@@ -59,7 +59,7 @@ pub struct BrokerStatus {
 }
 
 /// A log directory.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct DirectoryStatus {
     pub path: String,
     pub offline: bool,
@@ -71,7 +71,7 @@ pub struct DirectoryStatus {
 }
 
 /// The controller quorum.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct QuorumStatus {
     /// The id of the active controller.
     pub leader: i32,
@@ -84,7 +84,7 @@ pub struct QuorumStatus {
 }
 
 /// A replica of the metadata log.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct QuorumMember {
     pub id: i32,
     pub directory_id: String,
@@ -110,7 +110,7 @@ pub struct ClusterHealth {
 }
 
 /// Something that needs an operator's attention.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct ClusterFault {
     /// `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
     /// `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
@@ -118,9 +118,9 @@ pub struct ClusterFault {
     /// `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
     /// `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
     /// `ignored_remote_storage`, `processor_fault` or `worker_disconnected`.
-    pub code: &'static str,
+    pub code: String,
     /// `critical` if requests fail or readers are stuck now, otherwise `warning`.
-    pub severity: &'static str,
+    pub severity: String,
     /// What is wrong, and why.
     pub detail: String,
     /// What to do.
@@ -133,14 +133,14 @@ pub struct ClusterFault {
 }
 
 /// The replicas of a topic's partitions.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct TopicReplicas {
     pub name: String,
     pub partitions: Vec<PartitionReplicas>,
 }
 
 /// The replicas of a partition.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct PartitionReplicas {
     pub partition: i32,
     #[schema(required)]
@@ -154,7 +154,7 @@ pub struct PartitionReplicas {
 }
 
 /// One replica. Its lag and size are null if its broker does not report them.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct ReplicaStatus {
     pub broker: i32,
     pub in_sync: bool,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ::metadata::security_description;
-use client::admin::NodeReport;
+use client::admin::{ClusterState, NodeReport, SURVEY_TAG};
 use coordinator::TopicLookup;
 use futures_util::future::BoxFuture;
 use model::{BrokerId, Uuid};
@@ -22,6 +22,7 @@ use crate::components::Components;
 use crate::consumer_sessions::SESSIONLESS_EPOCH;
 use crate::coordinators::{Extras, SHARE_STATE_VERSIONS};
 use crate::handlers::loggers::{self, Loggers};
+use crate::handlers::survey::Surveys;
 use crate::handlers::{
     alter_replica_log_dirs, api_versions, delete_records, describe_cluster, describe_configs, describe_log_dirs,
     describe_producers, describe_topic_partitions, fetch, find_coordinator, forwarded, groups, init_producer_id,
@@ -37,6 +38,7 @@ pub struct BrokerDispatch {
     report: Arc<Mutex<NodeReport>>,
     loggers: Option<&'static dyn Loggers>,
     listeners: Option<Arc<dyn SecuredListeners>>,
+    surveys: Option<Surveys>,
     versions: Vec<ApiVersionRange>,
 }
 
@@ -87,6 +89,7 @@ impl BrokerDispatch {
             report,
             loggers: None,
             listeners: None,
+            surveys: None,
             versions,
         }
     }
@@ -102,6 +105,13 @@ impl BrokerDispatch {
     #[must_use]
     pub fn with_listeners(mut self, listeners: Arc<dyn SecuredListeners>) -> Self {
         self.listeners = Some(listeners);
+        self
+    }
+
+    /// Surveys the cluster for callers who may not see all of it. The options say how to reach the other nodes.
+    #[must_use]
+    pub fn with_surveys(mut self, options: client::Options, encode: fn(&ClusterState) -> Vec<u8>) -> Self {
+        self.surveys = Some(Surveys::new(options, encode));
         self
     }
 }
@@ -167,6 +177,18 @@ impl Dispatch for BrokerDispatch {
                 let answer = produce::handle(&node.components, vec![(context, request)]).await.pop();
                 answer.expect("each request has a response")
             }),
+            Request::DescribeLogDirs(request) if request.unknown_tagged_fields.get(SURVEY_TAG).is_some() => {
+                Box::pin(async move {
+                    match &node.surveys {
+                        Some(surveys) => {
+                            surveys
+                                .handle(node.clone(), node.components.broker.id(), &context)
+                                .await
+                        }
+                        None => node.answer(&context, request.into()).await,
+                    }
+                })
+            }
             request => Box::pin(async move { node.answer(&context, request).await }),
         })
     }

@@ -30,6 +30,7 @@ pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
 pub(crate) mod share_fetch;
 pub(crate) mod share_offsets;
+pub(crate) mod survey;
 pub(crate) mod transactions;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod write_txn_markers;

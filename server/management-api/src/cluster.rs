@@ -11,6 +11,7 @@ use gateway::problem::Problem;
 use gateway::routes::parameters::{Caller, NamedNode, Parameters};
 use model::BrokerId;
 use monitor::cluster_documents::{cluster_health, cluster_status, quorum_status};
+use security::{Operation, Resource};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -98,8 +99,13 @@ pub(crate) async fn status(
     Caller(context): Caller,
     Parameters(wanted): Parameters<StatusParameters>,
 ) -> Result<Json<ClusterStatus>, Problem> {
-    let state = survey(&gateway, &context).await?;
-    Ok(Json(cluster_status(&state, wanted.partitions)))
+    let mut status = cluster_status(&survey(&gateway).await?, wanted.partitions);
+
+    if let Some(topics) = &mut status.topics {
+        let authorizer = gateway.client.authorizer();
+        topics.retain(|topic| authorizer.allows(&context, Operation::Describe, Resource::Topic(&topic.name)));
+    }
+    Ok(Json(status))
 }
 
 /// List the cluster's faults
@@ -112,21 +118,19 @@ pub(crate) async fn status(
     operation_id = "check_cluster_health",
     responses((status = 200, description = "The faults, if any", body = ClusterHealth))
 )]
-pub(crate) async fn health(
-    State(gateway): State<Gateway>,
-    Caller(context): Caller,
-) -> Result<Json<ClusterHealth>, Problem> {
+pub(crate) async fn health(State(gateway): State<Gateway>) -> Result<Json<ClusterHealth>, Problem> {
     // A cluster that does not answer is the fault that matters most to a worker.
     let faults = tokio::select! {
         biased;
         fault = gateway.plugins.disconnected() => vec![fault],
-        state = survey(&gateway, &context) => monitor::health::faults(&state?),
+        state = survey(&gateway) => monitor::health::faults(&state?),
     };
     Ok(Json(cluster_health(faults)))
 }
 
-async fn survey(gateway: &Gateway, context: &CallContext) -> Result<ClusterState, Problem> {
-    let mut state = gateway.client.cluster_state(context).await?;
+/// Asks with the node's rights. With those of the caller, the faults of topics that it may not describe would be missing.
+async fn survey(gateway: &Gateway) -> Result<ClusterState, Problem> {
+    let mut state = gateway.client.cluster_state(&CallContext::node()).await?;
     gateway
         .plugins
         .add_worker_faults(&mut state, &gateway.authenticator.logins.accounts);

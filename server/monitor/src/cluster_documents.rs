@@ -34,6 +34,12 @@ pub fn cluster_status(state: &ClusterState, with_partitions: bool) -> ClusterSta
     }
 }
 
+/// What a broker answers to [`client::Client::broker_survey`].
+#[must_use]
+pub fn encoded_status(state: &ClusterState) -> Vec<u8> {
+    serde_json::to_vec(&cluster_status(state, false)).expect("a status has only text, numbers and lists")
+}
+
 fn node(state: &ClusterState, id: BrokerId, load: BrokerLoad) -> NodeStatus {
     let (broker, settings) = (state.brokers.get(&id), state.settings.get(&id));
     let voter = state.quorum.as_ref().and_then(|quorum| quorum.voter(id));
@@ -41,15 +47,17 @@ fn node(state: &ClusterState, id: BrokerId, load: BrokerLoad) -> NodeStatus {
     let is_controller = voter.is_some() || settings.map_or_else(is_configured, |it| it.is_controller);
     let endpoint = broker.map(|broker| &broker.node).or_else(|| voter?.endpoint.as_ref());
     let roles = [broker.map(|_| "broker"), is_controller.then_some("controller")];
+    let node_state = match broker {
+        Some(broker) if broker.fenced => "fenced",
+        Some(_) if !state.is_running(id) => "unreachable",
+        None if voter.is_some_and(admin::QuorumMember::is_lagging) => "lagging",
+        _ => "running",
+    };
+
     NodeStatus {
         id: id.get(),
-        roles: roles.into_iter().flatten().collect(),
-        state: match broker {
-            Some(broker) if broker.fenced => "fenced",
-            Some(_) if !state.is_running(id) => "unreachable",
-            None if voter.is_some_and(admin::QuorumMember::is_lagging) => "lagging",
-            _ => "running",
-        },
+        roles: roles.into_iter().flatten().map(str::to_owned).collect(),
+        state: node_state.to_owned(),
         address: endpoint.map(client::Node::address),
         rack: endpoint.and_then(|node| node.rack.clone()),
         broker: broker.map(|broker| broker_status(broker, load, settings.map(|it| it.cordoned))),
@@ -133,11 +141,11 @@ pub fn quorum_status(quorum: &admin::Quorum) -> QuorumStatus {
 #[must_use]
 pub fn cluster_health(faults: Vec<Fault>) -> ClusterHealth {
     let faults = faults.into_iter().map(|fault| ClusterFault {
-        code: fault.code.name(),
+        code: fault.code.name().to_owned(),
         severity: if fault.impact == Impact::Stalled {
-            "critical"
+            "critical".to_owned()
         } else {
-            "warning"
+            "warning".to_owned()
         },
         detail: fault.detail,
         remedy: fault.remedy,

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use api::cluster::{BrokerStatus, ClusterFault, NodeStatus, QuorumStatus};
-use client::admin::ClusterState;
-use monitor::cluster_documents::{cluster_health, cluster_status};
+use anyhow::Context;
+use api::cluster::{BrokerStatus, ClusterFault, ClusterHealth, ClusterStatus, NodeStatus, QuorumStatus};
+use client::admin::{ClusterState, QuorumAccess};
+use model::FaultCode;
+use monitor::cluster_documents::cluster_status;
 use serde_json::json;
 
 use crate::options::{OutputArgs, Session};
@@ -12,10 +14,10 @@ use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_
 
 /// The most partitions shown for one fault.
 const PARTITIONS_SHOWN_MAX: usize = 8;
+const ADDRESS_FAULTS: [FaultCode; 2] = [FaultCode::DuplicateAddress, FaultCode::UnreachableBroker];
 
-pub(super) async fn describe(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
-    let state = client.cluster_state(context).await?;
-    let status = cluster_status(&state, output.is_json());
+pub(super) async fn describe(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
+    let (state, status) = survey(session, output.is_json()).await?;
     if output.is_json() {
         return print_json(&json!(status));
     }
@@ -36,17 +38,24 @@ pub(super) async fn describe(Session { client, context }: &Session, output: Outp
     Ok(())
 }
 
-pub(super) async fn health(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
-    let state = client.cluster_state(context).await?;
-    let health = cluster_health(monitor::health::faults(&state));
+pub(super) async fn health(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
+    let (state, status) = survey(session, false).await?;
+    let brokers = Vec::from_iter(status.nodes.into_iter().filter_map(|node| node.broker));
+    // Each partition has one preferred leader.
+    let partitions: usize = brokers.iter().map(|broker| broker.preferred_leaders).sum();
+    let health = ClusterHealth {
+        healthy: status.faults.is_empty(),
+        faults: status.faults,
+    };
+
     // A closed pipe must not turn the exit code into success.
     ignore_closed_pipe(if output.is_json() {
         print_json(&json!(health))
     } else if health.healthy {
         print_line(&format!(
             "healthy: {}, {}",
-            counted(state.brokers.len(), "broker"),
-            counted(state.partitions.len(), "partition")
+            counted(brokers.len(), "broker"),
+            counted(partitions, "partition")
         ))
     } else {
         health.faults.iter().try_for_each(print_fault)
@@ -60,6 +69,49 @@ pub(super) async fn health(Session { client, context }: &Session, output: Output
         counted(health.faults.len(), "fault")
     );
     Ok(())
+}
+
+/// Returns what this user sees, and the status of the whole cluster.
+async fn survey(
+    Session { client, context }: &Session,
+    with_partitions: bool,
+) -> anyhow::Result<(ClusterState, ClusterStatus)> {
+    let state = client.cluster_state(context).await?;
+    anyhow::ensure!(
+        state.quorum_access != QuorumAccess::Denied,
+        "this user lacks the right Describe on the cluster; `millstream cluster info` lists the brokers without it"
+    );
+
+    let seen = cluster_status(&state, with_partitions);
+    let Some(json) = client.broker_survey(context).await? else {
+        return Ok((state, seen));
+    };
+    let whole = serde_json::from_slice(&json).context("cannot read the broker's status of the cluster")?;
+    Ok((state, with_own_view(whole, seen)))
+}
+
+/// A broker knows the others by their addresses between brokers. Those for clients, and their faults, show only from here.
+fn with_own_view(mut whole: ClusterStatus, seen: ClusterStatus) -> ClusterStatus {
+    for own in seen.nodes {
+        if let Some(node) = whole.nodes.iter_mut().find(|node| node.id == own.id) {
+            node.address = own.address;
+            if own.state == "unreachable" {
+                node.state = own.state;
+            }
+        }
+    }
+
+    for own in seen.faults {
+        let is_of_address = ADDRESS_FAULTS.iter().any(|code| code.name() == own.code);
+        let is_same = |fault: &ClusterFault| fault.code == own.code && fault.nodes == own.nodes;
+        if is_of_address && !whole.faults.iter().any(is_same) {
+            whole.faults.push(own);
+        }
+    }
+    whole.faults.sort_by_key(|fault| fault.severity != "critical");
+
+    whole.topics = seen.topics;
+    whole
 }
 
 /// Mentions what may be intended, and so is not a fault.
@@ -102,7 +154,7 @@ fn print_fault(fault: &ClusterFault) -> anyhow::Result<()> {
 fn print_nodes(nodes: &[NodeStatus]) -> anyhow::Result<()> {
     let state = |node: &NodeStatus| match &node.broker {
         Some(broker) if broker.cordoned == Some(true) => format!("{},cordoned", node.state),
-        _ => node.state.to_owned(),
+        _ => node.state.clone(),
     };
     let in_sync = |it: &BrokerStatus| format!("{}/{}", it.replicas - it.out_of_sync_replicas, it.replicas);
     let rows = Vec::from_iter(nodes.iter().map(|node| (node, node.broker.as_ref())));

@@ -105,19 +105,18 @@ impl BrokerRole {
         let allowed_hosts = allowed_hosts(&settings, &prepared.advertised);
         let protection = prepared.config.protection;
         let access_log = settings.http_access_log;
-        let broker_dispatch = BrokerDispatch::new(broker.components().clone(), telemetry::report());
-        let broker_dispatch = broker_dispatch.with_loggers(&telemetry::LEVELS);
-        let broker_dispatch = Arc::new(broker_dispatch.with_listeners(protection.clone()));
-        let listener = settings.listeners.inter_broker_name.as_str().into();
-        let client = Client::in_process(
-            broker_dispatch.clone(),
-            settings.node_id,
-            client::Options {
-                listener,
-                connector: protection.to_brokers.clone(),
-                ..client::Options::default()
-            },
-        );
+        let options = client::Options {
+            listener: settings.listeners.inter_broker_name.as_str().into(),
+            connector: protection.to_brokers.clone(),
+            ..client::Options::default()
+        };
+        let broker_dispatch = BrokerDispatch::new(broker.components().clone(), telemetry::report())
+            .with_loggers(&telemetry::LEVELS)
+            .with_listeners(protection.clone())
+            .with_surveys(options.clone(), monitor::cluster_documents::encoded_status);
+        let broker_dispatch = Arc::new(broker_dispatch);
+
+        let client = Client::in_process(broker_dispatch.clone(), settings.node_id, options);
         let node = broker.broker().clone();
         client.follow(move |topic| node.id_and_partitions(topic));
         let host = Arc::new(LazyHost::new(data_directory.join(COMPILED_FOLDER), &settings));
