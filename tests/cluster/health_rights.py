@@ -11,11 +11,7 @@ from tests.harness.cluster import WAIT_SECONDS, until, until_equal
 
 
 def command(secured, user, words):
-    file = secured.directory / f"{user.name}-login.properties"
-    settings = secured.admin_file.read_text()
-    file.write_text(settings.replace(secured.admin.password, user.password).replace('"admin"', f'"{user.name}"'))
-
-    start = [harness.binary(), "--bootstrap", secured.bootstrap, "--command-config", file]
+    start = [harness.binary(), "--bootstrap", secured.bootstrap, "--command-config", secured.login_file(user)]
     return subprocess.run([*start, *words.split()], capture_output=True, text=True, timeout=3 * WAIT_SECONDS)
 
 

@@ -42,8 +42,7 @@ def a_kafka_client_over_its_quota_waits_and_loses_nothing(cluster, _admin):
         producer.poll(0)
     equal(["ada"], list(delays), "the users that were told to wait")
     # The first record alone is over the quota, so a later fetch is answered without any partition.
-    file = cluster.directory / "ada.properties"
-    file.write_text(secured.admin_file.read_text().replace(secured.admin.password, ada.password).replace('"admin"', '"ada"'))
+    file = secured.login_file(ada)
     for _ in range(2):
         equal(values[:1], secured.run("topic consume orders --from earliest --count 1", file=file).split(), "the records")
     assert throttled(secured, "consumer_byte_rate") > 0

@@ -666,9 +666,7 @@ def a_connection_logs_in_again_until_its_password_changes(cluster, admin):
 def kafkas_tools_work_with_the_generated_properties(cluster, _admin):
     secured, ada = Secured(cluster, 1), User("ada")
     secured.run("topic create orders --partitions 1")
-    ada_file = cluster.directory / "ada.properties"
-    text = secured.admin_file.read_text().replace(secured.admin.password, ada.password)
-    ada_file.write_text(text.replace('username="admin"', 'username="ada"'))
+    ada_file = secured.login_file(ada)
 
     def arguments(file, words):
         return ["--bootstrap-server", secured.bootstrap, "--command-config", file, *words.split()]

@@ -118,6 +118,13 @@ class Secured:
             self.run(f"acl allow {name} {words}")
         return user
 
+    def login_file(self, user):
+        """Writes the super user's client properties again, with the login of `user`."""
+        file = self.directory.parent / f"{user.name}.properties"
+        text = self.admin_file.read_text().replace(self.admin.password, user.password)
+        file.write_text(text.replace('username="admin"', f'username="{user.name}"'))
+        return file
+
     def settle(self):
         """Waits until all nodes know the changes so far. They apply changes in order, so one more shows it."""
         marker = self.add_user("marker")
