@@ -1,4 +1,4 @@
-//! Why a run is interrupted, which decides what becomes of its task.
+//! The reasons for interrupting a run. Each says whether the task is restored or stops.
 
 #[derive(Debug)]
 pub(super) enum Halt {
