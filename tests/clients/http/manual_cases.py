@@ -128,7 +128,8 @@ def the_tutorial_turns_a_file_into_the_totals_that_it_shows():
 @case
 def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
     with reader() as shell, Page("docs/reference/pipelines.md", shell) as page:
-        names = pipeline_examples(page)
+        with Page("docs/processing/recipes.md", shell) as recipes:
+            names = pipeline_examples(recipes)
         equal(7, len(names))
         shell.run(page.take("close-windows").replace("NAME", "visits"))
         equal([2, 1], [visit["pages"] for visit in values(read("visits"))])
