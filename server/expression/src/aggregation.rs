@@ -9,11 +9,14 @@
 //! Each distinct call has its parts, in the order of the calls' texts. A part is empty until it has seen a value.
 
 mod extreme;
+mod group;
+mod order;
 mod part;
 mod sketch;
 mod sum;
 #[cfg(test)]
 mod tests;
+mod top;
 mod varint;
 
 use std::collections::BTreeMap;
@@ -29,11 +32,12 @@ use crate::node::{Node, Uses};
 use crate::number::{Arithmetic, Number};
 use crate::record::{Payload, Record};
 use crate::value::Value;
+pub use group::{Group, Index};
 use part::Part;
 
 const VERSION: u8 = 1;
 
-pub(crate) const AGGREGATE_FUNCTIONS: [&str; 9] = [
+pub(crate) const AGGREGATE_FUNCTIONS: [&str; 10] = [
     "count",
     "sum",
     "avg",
@@ -43,6 +47,7 @@ pub(crate) const AGGREGATE_FUNCTIONS: [&str; 9] = [
     "last",
     "count_distinct",
     "percentile",
+    "top",
 ];
 
 /// A field of an aggregate: an expression over aggregate functions, `key` and `window`, such as `sum(value.a) / count()`.
@@ -73,14 +78,17 @@ impl Aggregation {
     }
 
     pub fn add_uses(&self, uses: &mut Uses) {
-        let arguments = self.calls.iter().filter_map(|call| call.argument.as_ref());
+        let arguments = self
+            .calls
+            .iter()
+            .flat_map(|call| call.argument.iter().chain(&call.item));
         arguments.chain([&self.root]).for_each(|it| it.add_uses(uses));
     }
 
     /// Whether it breaks ties of event time by the offset.
     #[must_use]
     pub fn depends_on_order(&self) -> bool {
-        let mut parts = self.calls.iter().flat_map(|call| call.function.parts());
+        let mut parts = self.calls.iter().flat_map(|call| &call.parts);
         parts.any(|part| matches!(part, Part::First | Part::Last))
     }
 }
@@ -112,7 +120,7 @@ impl Aggregator {
         let (mut calls, mut parts) = (Vec::<(AggregateCall, usize)>::new(), Vec::<Part>::new());
         for call in distinct.into_values() {
             calls.push((call.clone(), parts.len()));
-            parts.extend_from_slice(call.function.parts());
+            parts.extend_from_slice(&call.parts);
         }
         let mut fields = Vec::with_capacity(named.len());
         for (name, field) in named {
@@ -228,8 +236,7 @@ impl Accumulator {
     pub fn write(&self, out: &mut Vec<u8>) {
         out.push(VERSION);
         for (_, bytes) in &self.parts {
-            varint::write(bytes.len() as u128, out);
-            out.extend_from_slice(bytes);
+            varint::write_bytes(bytes, out);
         }
     }
 }
@@ -237,10 +244,7 @@ impl Accumulator {
 fn read_parts<'a>(stored: &'a [u8], count: usize, mut take: impl FnMut(usize, &'a [u8]) -> Option<()>) -> Option<()> {
     let mut rest = stored.strip_prefix(&[VERSION])?;
     for at in 0..count {
-        let length = usize::try_from(varint::read(&mut rest)?).ok()?;
-        let (part, later) = rest.split_at_checked(length)?;
-        take(at, part)?;
-        rest = later;
+        take(at, varint::read_bytes(&mut rest)?)?;
     }
     rest.is_empty().then_some(())
 }
@@ -252,7 +256,11 @@ fn damaged() -> Error {
 #[derive(Clone, Debug)]
 pub(crate) struct AggregateCall {
     function: Function,
+    parts: Vec<Part>,
+    /// For `top`, the order.
     argument: Option<Node>,
+    /// What `top` keeps of a record.
+    item: Option<Node>,
     text: String,
 }
 
@@ -266,6 +274,8 @@ enum Function {
     First,
     Last,
     Distinct,
+    ExactDistinct,
+    Top(top::Size),
     /// The share of the values that are not above the result.
     Percentile(Number),
 }
@@ -282,15 +292,31 @@ impl AggregateCall {
             ("first", [_]) => Function::First,
             ("last", [_]) => Function::Last,
             ("count_distinct", [_]) => Function::Distinct,
+            ("count_distinct", [_, mode]) if is_word(mode, "exact") => Function::ExactDistinct,
+            ("count_distinct", _) => {
+                let usage = "`count_distinct` takes an expression and then perhaps \"exact\", as in count_distinct(value.user, \"exact\")";
+                return Err(usage.to_owned());
+            }
+            ("top", rest) => Function::Top(list_size(rest).ok_or_else(|| {
+                format!(
+                    "`top` takes a number from 1 to {}, an order, an item and then perhaps \"ties\", as in top(10, value.price, value)",
+                    top::ITEMS_MAX
+                )
+            })?),
             ("percentile", rest) => Function::Percentile(share(rest).ok_or(
                 "`percentile` takes an expression and a number from 0 to 1, as in percentile(value.delay, 0.99)",
             )?),
             ("count", _) => return Err("`count` takes a condition or no argument".to_owned()),
             _ => return Err(format!("`{name}` takes one argument, as in {name}(value.field)")),
         };
+
+        let is_top = matches!(function, Function::Top(_));
+        let mut arguments = arguments.into_iter().skip(is_top.into());
         Ok(AggregateCall {
             function,
-            argument: arguments.into_iter().next(),
+            parts: function.parts(),
+            argument: arguments.next(),
+            item: arguments.next().filter(|_| is_top),
             text,
         })
     }
@@ -308,11 +334,36 @@ impl AggregateCall {
             }
             _ => {}
         }
-        for (part, bytes) in &mut parts[..self.function.parts().len()] {
+
+        if let Some(item) = &self.item {
+            let item = evaluate(item, record, &[], budget)?;
+            return top::start(&value, &item, record, budget, &mut parts[0].1);
+        }
+        for (part, bytes) in &mut parts[..self.parts.len()] {
             part.start(&value, record, budget, bytes)?;
         }
         Ok(())
     }
+}
+
+fn is_word(argument: &Node, word: &str) -> bool {
+    matches!(argument.constant(), Some(Value::Text(text)) if text == word)
+}
+
+fn list_size(arguments: &[Node]) -> Option<top::Size> {
+    let (count, has_ties) = match arguments {
+        [count, _, _] => (count, false),
+        [count, _, _, mode] if is_word(mode, "ties") => (count, true),
+        _ => return None,
+    };
+    let Value::Number(count, _) = count.constant()? else {
+        return None;
+    };
+
+    let count = usize::try_from(count.integer()?).ok()?;
+    (1..=top::ITEMS_MAX)
+        .contains(&count)
+        .then_some(top::Size { count, has_ties })
 }
 
 fn share(arguments: &[Node]) -> Option<Number> {
@@ -324,17 +375,19 @@ fn share(arguments: &[Node]) -> Option<Number> {
 }
 
 impl Function {
-    fn parts(self) -> &'static [Part] {
+    fn parts(self) -> Vec<Part> {
         match self {
-            Function::Count => &[Part::Count],
-            Function::Sum => &[Part::Sum],
-            Function::Average => &[Part::Sum, Part::Count],
-            Function::Min => &[Part::Min],
-            Function::Max => &[Part::Max],
-            Function::First => &[Part::First],
-            Function::Last => &[Part::Last],
-            Function::Distinct => &[Part::Distinct],
-            Function::Percentile(_) => &[Part::Buckets, Part::Min, Part::Max],
+            Function::Count => vec![Part::Count],
+            Function::Sum => vec![Part::Sum],
+            Function::Average => vec![Part::Sum, Part::Count],
+            Function::Min => vec![Part::Min],
+            Function::Max => vec![Part::Max],
+            Function::First => vec![Part::First],
+            Function::Last => vec![Part::Last],
+            Function::Distinct => vec![Part::Distinct],
+            Function::ExactDistinct => vec![Part::ExactDistinct],
+            Function::Top(size) => vec![Part::Top(size)],
+            Function::Percentile(_) => vec![Part::Buckets, Part::Min, Part::Max],
         }
     }
 
@@ -343,7 +396,8 @@ impl Function {
         let bytes = parts[0];
         match self {
             Function::Count => part::count(bytes).map(Value::int).ok_or_else(damaged),
-            Function::Distinct => Ok(Value::int(sketch::distinct_count(bytes))),
+            Function::Distinct | Function::ExactDistinct => Ok(Value::int(sketch::distinct_count(bytes))),
+            Function::Top(_) => group::check_list(bytes).and_then(|()| top::items(bytes, budget)),
             _ if bytes.is_empty() => Ok(Value::Null),
             Function::Sum => sum::total(bytes).ok_or_else(damaged),
             Function::Average => match (sum::total(bytes), part::count(parts[1])) {

@@ -25,7 +25,8 @@ pub(crate) enum Cause {
 }
 
 impl Error {
-    pub(crate) fn new(text: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn new(text: impl Into<String>) -> Self {
         Error::of(Cause::Other, text)
     }
 

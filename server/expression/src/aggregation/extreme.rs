@@ -29,6 +29,9 @@ const JSON: u8 = b'j';
 const MIXED: u8 = b'x';
 const POSITION_BYTES: usize = 16;
 
+/// The first bytes of the parts of `min` and `max`.
+pub(super) const ORDERED_TYPES: [u8; 5] = [NUMBER, TEXT, BYTES, TIMESTAMP, DURATION];
+
 pub(super) fn write_ordered(value: &Value<'_>, budget: &Budget, out: &mut Vec<u8>) -> Result<(), Error> {
     match type_of(value) {
         JSON => Err(value.mismatch("the argument", "a number, a string or a timestamp")),
@@ -73,6 +76,14 @@ pub(super) fn merge_positioned(own: &mut Vec<u8>, other: &[u8], wanted: Ordering
     }
 }
 
+pub(super) fn is_mixed(bytes: &[u8]) -> bool {
+    bytes == [MIXED]
+}
+
+pub(super) fn position(bytes: &[u8]) -> Option<&[u8]> {
+    bytes.get(..POSITION_BYTES)
+}
+
 pub(super) fn after_position(bytes: &[u8]) -> &[u8] {
     bytes.get(POSITION_BYTES..).unwrap_or_default()
 }
@@ -108,7 +119,7 @@ fn type_of(value: &Value<'_>) -> u8 {
     }
 }
 
-fn write(value: &Value<'_>, budget: &Budget, out: &mut Vec<u8>) -> Result<(), Error> {
+pub(super) fn write(value: &Value<'_>, budget: &Budget, out: &mut Vec<u8>) -> Result<(), Error> {
     out.push(type_of(value));
     match value {
         Value::Text(text) => out.extend_from_slice(text.as_bytes()),

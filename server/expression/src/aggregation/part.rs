@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::{extreme, sketch, sum, varint};
+use super::{extreme, sketch, sum, top, varint};
 use crate::budget::Budget;
 use crate::error::Error;
 use crate::number::{Number, ORDER_MAX};
@@ -19,7 +19,10 @@ pub(super) enum Part {
     First,
     Last,
     Distinct,
+    /// A sorted list of hashes, however long.
+    ExactDistinct,
     Buckets,
+    Top(top::Size),
 }
 
 impl Part {
@@ -36,8 +39,9 @@ impl Part {
             Part::Sum => sum::start(number(value)?, matches!(value, Value::Number(_, Some(_))), out)?,
             Part::Min | Part::Max => extreme::write_ordered(value, budget, out)?,
             Part::First | Part::Last => extreme::write_positioned(value, record, budget, out)?,
-            Part::Distinct => sketch::start_distinct(value, budget, out)?,
+            Part::Distinct | Part::ExactDistinct => sketch::start_distinct(value, budget, out)?,
             Part::Buckets => sketch::start_buckets(number(value)?, out),
+            Part::Top(_) => unreachable!("`top` starts from two values"),
         }
         Ok(())
     }
@@ -57,6 +61,8 @@ impl Part {
             Part::First => extreme::merge_positioned(own, other, Ordering::Less),
             Part::Last => extreme::merge_positioned(own, other, Ordering::Greater),
             Part::Distinct => sketch::merge_distinct(own, other)?,
+            Part::ExactDistinct => sketch::merge_hashes(own, other)?,
+            Part::Top(size) => top::merge(own, other, size, scratch)?,
             Part::Buckets => sketch::merge_buckets(own, other)?,
         }
         Some(())

@@ -1,7 +1,8 @@
 //! The sketches of `count_distinct` and `percentile`. Each depends only on the values that it has seen, not on their order.
 //!
 //! **Distinct values** are a sorted list of 64-bit hashes. Above 1,024 they become a HyperLogLog with 8,192 registers, whose
-//! standard error is 1.15%. Its size is odd, which tells it from a list.
+//! standard error is 1.15%. Its size is odd, which tells it from a list. If the hashes are stored elsewhere, the part has a
+//! zero byte and their number.
 //!
 //! **Percentiles** count the values that round to each of 175 steps for each power of ten. Rounding changes a value by at most 1%,
 //! and whole numbers up to 100 not at all. The sketch is a sorted list of `| key, 21 bits | count, 43 bits |`.
@@ -69,9 +70,26 @@ pub(super) fn merge_distinct(own: &mut Vec<u8>, other: &[u8]) -> Option<()> {
     Some(())
 }
 
+pub(super) fn merge_hashes(own: &mut Vec<u8>, other: &[u8]) -> Option<()> {
+    unite(own, other, 0)
+}
+
+/// Replaces a part with the number of hashes that are stored elsewhere.
+pub(super) fn write_counted(count: u64, out: &mut Vec<u8>) {
+    out.clear();
+    out.push(0);
+    out.extend_from_slice(&count.to_be_bytes());
+}
+
 /// Uses the estimator of Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", which has no bias for few
 /// values.
 pub(super) fn distinct_count(bytes: &[u8]) -> i64 {
+    if let Some(count) = bytes
+        .strip_prefix(&[0])
+        .and_then(|rest| <[u8; ENTRY_BYTES]>::try_from(rest).ok())
+    {
+        return i64::from_be_bytes(count);
+    }
     if !has_registers(bytes) {
         return (bytes.len() / ENTRY_BYTES) as i64;
     }
@@ -148,6 +166,22 @@ pub(super) fn merge_buckets(own: &mut Vec<u8>, other: &[u8]) -> Option<()> {
         *own = kept.into_iter().flat_map(u64::to_be_bytes).collect();
     }
     Some(())
+}
+
+/// Takes one value out and adds another. Either may be empty. Buckets that were counted together could not be parted, so all stay.
+pub(super) fn replace_bucket(own: &mut Vec<u8>, old: &[u8], new: &[u8]) -> Option<()> {
+    if let Some(entry) = entries(old).next() {
+        let known = own.as_chunks_mut::<ENTRY_BYTES>().0;
+        let key_of = |bytes: &[u8; ENTRY_BYTES]| u64::from_be_bytes(*bytes) >> COUNT_BITS;
+        let at = known.binary_search_by_key(&(entry >> COUNT_BITS), key_of).ok()?;
+
+        let fewer = u64::from_be_bytes(known[at]).checked_sub(1)?;
+        known[at] = fewer.to_be_bytes();
+        if fewer & COUNT_MAX == 0 {
+            own.drain(at * ENTRY_BYTES..(at + 1) * ENTRY_BYTES);
+        }
+    }
+    unite(own, new, COUNT_BITS)
 }
 
 /// The least value that at least `share` of all values do not exceed. The bounds are the exact least and greatest value.

@@ -57,6 +57,34 @@ pub(super) fn merge(own: &mut Vec<u8>, mut right: &[u8], merged: &mut Vec<u8>) -
     Some(())
 }
 
+/// Takes out a sum that was merged in. Terms that become zero go, so that values which have left do not take up room.
+pub(super) fn subtract(own: &mut Vec<u8>, mut other: &[u8], scratch: &mut Vec<u8>) -> Option<()> {
+    let mut negated = Vec::with_capacity(other.len());
+    while !other.is_empty() {
+        let ((exponent, digits), rest) = read(other)?;
+        write((exponent, digits.checked_neg()?), &mut negated);
+        other = rest;
+    }
+    merge(own, &negated, scratch)?;
+
+    let mut terms = &own[..];
+    scratch.clear();
+    while !terms.is_empty() {
+        let (term, rest) = read(terms)?;
+        if term.1 != 0 {
+            write(term, scratch);
+        }
+        terms = rest;
+    }
+
+    // An empty part would stand for a sum of no values.
+    if scratch.is_empty() {
+        write((0, 0), scratch);
+    }
+    std::mem::swap(own, scratch);
+    Some(())
+}
+
 /// A sum that is too long for a number still has all its digits when it is written as it is.
 pub(super) fn total(mut bytes: &[u8]) -> Option<Value<'static>> {
     let mut terms = Vec::new();

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn aggregator(sources: &[&str]) -> Aggregator {
+pub(super) fn aggregator(sources: &[&str]) -> Aggregator {
     let field = |(at, source): (usize, &&str)| {
         let field = Aggregation::compile(source, Scope::default(), true);
         (
@@ -16,13 +16,13 @@ fn aggregator(sources: &[&str]) -> Aggregator {
     Aggregator::new(sources.iter().enumerate().map(field).collect())
 }
 
-fn stored(accumulator: &Accumulator) -> Vec<u8> {
+pub(super) fn stored(accumulator: &Accumulator) -> Vec<u8> {
     let mut bytes = Vec::new();
     accumulator.write(&mut bytes);
     bytes
 }
 
-fn of_record(aggregator: &Aggregator, value: &str, time: i64, offset: i64) -> Result<Vec<u8>, Error> {
+pub(super) fn of_record(aggregator: &Aggregator, value: &str, time: i64, offset: i64) -> Result<Vec<u8>, Error> {
     let (key, value) = (Payload::new(None), Payload::new(Some(value.as_bytes())));
     let record = Record {
         timestamp: Timestamp::from_millis(time),
@@ -39,7 +39,7 @@ fn of_values<T: ToString>(aggregator: &Aggregator, values: impl IntoIterator<Ite
     (0..).zip(values).map(record).collect()
 }
 
-fn merged(aggregator: &Aggregator, parts: &[Vec<u8>]) -> Vec<u8> {
+pub(super) fn merged(aggregator: &Aggregator, parts: &[Vec<u8>]) -> Vec<u8> {
     let mut accumulator = aggregator.accumulator();
     for part in parts {
         accumulator.merge(part).unwrap();
@@ -54,7 +54,7 @@ fn merged_in_groups(aggregator: &Aggregator, parts: &[Vec<u8>], size: usize) -> 
 }
 
 /// The JSON of the only field.
-fn result(aggregator: &Aggregator, accumulator: &[u8]) -> Result<String, String> {
+pub(super) fn result(aggregator: &Aggregator, accumulator: &[u8]) -> Result<String, String> {
     match aggregator.result(accumulator, b"k", [0, 1_000].map(Timestamp::from_millis)) {
         (json, None) => Ok(String::from_utf8_lossy(&json["{\"f0\":".len()..json.len() - 1]).into_owned()),
         (_, Some(error)) => Err(error.to_string()),
@@ -91,6 +91,87 @@ fn min_and_max_compare_times_in_text_as_times_in_any_order() {
                 expected
             );
         }
+    }
+}
+
+#[test]
+fn top_gives_the_items_with_the_greatest_orders() {
+    for (source, values, expected) in [
+        ("top(2, value, value)", "3 10 null -4 9.5", "[10,9.5]"),
+        ("top(9, -value, value * 2)", "3 1 3", "[2,6,6]"),
+        ("top(2, value, value)", "null", "[]"),
+        ("top(1, value, null)", "1", "[null]"),
+        (
+            "top(1, value[0], value[1])[0]",
+            r#"[1,"a"] [2,{"b":1.50}]"#,
+            r#"{"b":1.50}"#,
+        ),
+        (
+            "top(3, [value[0], -value[1]], value)",
+            "[1,1] [2,5] [2,3]",
+            "[[2,3],[2,5],[1,1]]",
+        ),
+        (
+            "top(3, value, value)",
+            "[1,null] [null,9] [1,0]",
+            "[[1,0],[1,null],[null,9]]",
+        ),
+        ("top(2, value[0], value[1])", "[1,3] [1,1] [1,2]", "[1,2]"),
+        (
+            "top(2, value[0], value[1], 'ties')",
+            "[2,4] [1,3] [0,5] [1.0,1]",
+            "[4,1,3]",
+        ),
+        ("top(3, value, value)", r#""9s" 1 "10s""#, r#"[1,"10s","9s"]"#),
+    ] {
+        assert_eq!(field_of(source, values).as_deref(), Ok(expected), "{source}");
+    }
+}
+
+#[test]
+fn a_tie_in_top_goes_to_the_earlier_event_time() {
+    let aggregator = aggregator(&["top(2, 1, value)"]);
+    let records =
+        [("1", 30), ("2", 10), ("3", 20)].map(|(value, time)| of_record(&aggregator, value, time, 0).unwrap());
+
+    assert_eq!(result(&aggregator, &merged(&aggregator, &records)).unwrap(), "[2,3]");
+}
+
+#[test]
+fn top_says_how_it_is_written() {
+    for source in [
+        "top(value, value)",
+        "top(0, value, value)",
+        "top(10001, value, value)",
+        "top(value, value, value)",
+        "top(1, value, value, 'all')",
+    ] {
+        let error = Aggregation::compile(source, Scope::default(), true).unwrap_err();
+        assert!(
+            error.message.starts_with("`top` takes a number from 1 to 10000"),
+            "{source}"
+        );
+    }
+}
+
+proptest! {
+    #[test]
+    fn top_is_the_same_however_its_records_are_merged(
+        records in proptest::collection::vec((0..4, 0..3, 0_i64..3), 1..30),
+        size in 1_usize..6,
+    ) {
+        let aggregator = aggregator(&["[top(3, value[0], value[1]), top(3, value[0], value[1], 'ties')]"]);
+        let of_one = |(order, item, time): &(i32, i32, i64)| of_record(&aggregator, &format!("[{order},{item}]"), *time, 0).unwrap();
+        let parts = Vec::from_iter(records.iter().map(of_one));
+
+        let mut sorted = records.clone();
+        sorted.sort_by_key(|(order, item, time)| (-order, *time, *item));
+        let last_order = sorted[sorted.len().min(3) - 1].0;
+        let best = Vec::from_iter(sorted.iter().take(3).map(|record| record.1));
+        let tied = Vec::from_iter(sorted.iter().filter(|record| record.0 >= last_order).map(|record| record.1));
+
+        let found = result(&aggregator, &merged_in_groups(&aggregator, &parts, size)).unwrap();
+        prop_assert_eq!(found, format!("{:?}", [best, tied]).replace(' ', ""));
     }
 }
 

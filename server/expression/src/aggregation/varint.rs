@@ -29,3 +29,14 @@ pub(super) fn read_signed(bytes: &mut &[u8]) -> Option<i128> {
     let number = read(bytes)?;
     Some((number >> 1) as i128 ^ -((number & 1) as i128))
 }
+
+/// Writes bytes after their length.
+pub(super) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    write(bytes.len() as u128, out);
+    out.extend_from_slice(bytes);
+}
+
+pub(super) fn read_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(read(bytes)?).ok()?;
+    bytes.split_off(..length)
+}
