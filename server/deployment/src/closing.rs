@@ -146,6 +146,9 @@ impl ClosingSurvey {
 }
 
 impl ClosingProgress {
+    /// Takes its place in a stored [tally](crate::tally) that has none.
+    pub(crate) const ABSENT: [u64; 3] = [0, u64::MAX, 0];
+
     /// For [`ClosingRequest::survey`].
     #[must_use]
     pub fn of_tasks(tasks: &[TaskStatus]) -> Vec<(PartitionIndex, Self)> {
@@ -160,15 +163,20 @@ impl ClosingProgress {
     }
 
     pub(crate) fn from_numbers(mut numbers: impl Iterator<Item = u64>) -> Option<Self> {
+        let stored @ [id, phase, needed_ms] = [numbers.next()?, numbers.next()?, numbers.next()?];
+        if stored == ClosingProgress::ABSENT {
+            return None;
+        }
+
         Some(ClosingProgress {
-            id: ClosingId(numbers.next()?),
-            phase: match numbers.next()? {
+            id: ClosingId(id),
+            phase: match phase {
                 0 => ClosingPhase::Reading,
                 1 => ClosingPhase::Ready,
                 2 => ClosingPhase::Closed,
                 _ => ClosingPhase::Resumed,
             },
-            needed_time: Timestamp::from_wire(numbers.next()?.cast_signed()),
+            needed_time: Timestamp::from_wire(needed_ms.cast_signed()),
         })
     }
 }

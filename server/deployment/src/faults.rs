@@ -23,6 +23,7 @@ const OVERDUE_MS_MIN: i64 = 30 * 60_000;
 /// Before that, they are a warning once their partition has been quiet for this long.
 const QUIET_MS_MIN: i64 = 10_000;
 const LACKS_RIGHT: &str = "waits for a right";
+const MISSES_LOOKUPS: &str = "has lookups that find no row";
 
 /// Whether a task's reason says that its owner lacks a right.
 fn is_denial(deployment: &Deployment, reason: &str) -> bool {
@@ -291,6 +292,11 @@ impl ProcessorStatus {
     /// Finds the tasks with waiting results that have had nothing to read for so many milliseconds.
     fn quiet_for(&self, range_ms: Range<i64>, now: Timestamp) -> Option<Fault> {
         let quiet_ms = |task: &TaskStatus| Some(now.millis().saturating_sub(task.tally.read_at_ms?));
+        // That warning has the remedy. The one below would be refused.
+        if self.halted_upstream().is_some() {
+            return None;
+        }
+
         let mut quiet = self.tasks.iter().filter(|task| {
             let is_quiet = quiet_ms(task).is_some_and(|it| range_ms.contains(&it));
             // Behind a repartition topic, time goes on for as long as any writer has records.

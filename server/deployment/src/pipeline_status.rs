@@ -150,6 +150,12 @@ impl PipelineStatus {
         if stages.any(|stage| matches!(stage.source, Source::Topic { time: Some(_) })) {
             warnings.retain(|(_, warning)| warning.code != FaultCode::UnusedTimeField);
         }
+
+        // Every stage waits for the same processor. The last one says best what that means.
+        let is_wait = |(_, warning): &Finding<'_>| warning.code == FaultCode::WaitsForUpstream;
+        let last_wait = warnings.extract_if(.., |finding| is_wait(finding)).last();
+        warnings.splice(..0, last_wait);
+
         warnings.extend(self.current_stages().iter().filter_map(StageStatus::incomplete_counts));
         warnings.extend(self.closing_windows());
         warnings

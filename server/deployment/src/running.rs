@@ -143,7 +143,7 @@ pub struct ProcessorStatus {
     pub histories: Vec<(TopicName, OutputHistory)>,
     /// The topics whose serdes or partitioner it leaves out, although nobody has chosen that.
     pub ignored_plugins: Vec<TopicName>,
-    /// The processors that its input comes from, the nearest first. Empty unless the caller asks for them.
+    /// The processors that its input and its lookup tables come from, the nearest first. Empty unless the caller asks for them.
     pub upstream: Vec<ProcessorStatus>,
 }
 

@@ -48,6 +48,9 @@ pub struct Stage {
     /// Whether the pipeline's state and repartition topics hold [typed keys](crate::typed_keys).
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub stores_typed_keys: bool,
+    /// Whether it writes to a join that gives its records without a partner too. It then passes on those without a key.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub keeps_keyless: bool,
 }
 
 /// What the processor's input is.
@@ -299,7 +302,7 @@ pub struct Stepped {
     pub changes: Vec<CountChange>,
 }
 
-/// A step has done something other than pass one record on.
+/// A step has looked a record up, or has done something other than pass it on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CountChange {
     pub row: u32,
@@ -315,6 +318,10 @@ pub enum Fate {
     Rejected,
     /// It has made this many further records.
     Added(u32),
+    /// A lookup has found a row for it.
+    Matched,
+    /// A lookup has found none.
+    Unmatched,
 }
 
 /// The steps of one task. `before` is set for each stage that reads a user's topic and has a time expression or such steps.
@@ -364,6 +371,10 @@ pub struct StageProgress {
     pub has_read_ahead: bool,
     /// The task reads nothing, because it is ahead and its repartition topic is full.
     pub is_held: bool,
+    /// The task reads nothing until other processors have filled the table of a lookup.
+    pub awaits_table: bool,
+    /// No result that the task holds back has an earlier timestamp. `None` if it holds none.
+    pub owed_time_ms: Option<i64>,
     /// The stream time that the task will move to once the processors upstream have caught up, or its writers prove to be silent.
     pub withheld_time_ms: Option<i64>,
     /// False in the reports of release 0.3.0, which ignores a [request](crate::closing) for that.

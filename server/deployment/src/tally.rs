@@ -12,7 +12,8 @@
 //! | for each input, the unused time field: distance, length of its path or 0, each byte … |
 //! | module | module changed at + 1, or 0 | has closed all | has found a partner | has changed a value |
 //! | has seen all offsets | emitted panes | only if there is one, or more follows: the withheld time, or -1 |
-//! | only after a request to close the windows: its id, the phase, the needed time or -1 |
+//! | only after a request to close the windows, or if more follows: its id, the phase or -1, the needed time or -1 |
+//! | only after a lookup: looked up and missed, for the three times |
 //! ```
 
 mod keys;
@@ -65,6 +66,10 @@ pub struct RecordCounts {
     pub misordered: u64,
     /// The part of `late` that belongs to a long run of late records of one key.
     pub late_in_a_row: u64,
+    /// Records in other counts, or results, whose key a `lookup` step has searched for.
+    pub looked_up: u64,
+    /// The part of `looked_up` for which a table had no row.
+    pub missed: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -126,6 +131,7 @@ pub enum Loss {
     Misordered = 3,
     WithoutKey = 4,
     RejectedResults = 5,
+    Missed = 6,
 }
 
 /// Some records among a number of them.
@@ -136,13 +142,14 @@ pub struct Share {
 }
 
 impl Loss {
-    pub const ALL: [Loss; 6] = [
+    pub const ALL: [Loss; 7] = [
         Loss::Late,
         Loss::LateKey,
         Loss::Unmatched,
         Loss::Misordered,
         Loss::WithoutKey,
         Loss::RejectedResults,
+        Loss::Missed,
     ];
 
     #[must_use]
@@ -155,13 +162,14 @@ impl Loss {
             Loss::Misordered => (it.misordered, it.read()),
             Loss::WithoutKey => (it.without_key, it.read()),
             Loss::RejectedResults => (it.rejected_results, it.read()),
+            Loss::Missed => (it.missed, it.looked_up),
         };
         Share { count, total }
     }
 
     /// Orders shares. Those that are certainly a fault are equal, so that the latest one is remembered.
     fn weight(self, share: Share) -> (u64, u64) {
-        let percent_max = if self == Loss::Unmatched {
+        let percent_max = if matches!(self, Loss::Unmatched | Loss::Missed) {
             NEARLY_ALL_PERCENT
         } else {
             HIGH_PERCENT
@@ -210,6 +218,8 @@ impl RecordCounts {
             rejected_results: both(self.rejected_results, other.rejected_results),
             misordered: both(self.misordered, other.misordered),
             late_in_a_row: both(self.late_in_a_row, other.late_in_a_row),
+            looked_up: both(self.looked_up, other.looked_up),
+            missed: both(self.missed, other.missed),
         }
     }
 }
@@ -302,10 +312,20 @@ impl Tally {
         numbers.extend([self.settings[MODULE], upgraded_at]);
         numbers.extend([self.has_closed_all, self.has_found_partner, self.has_changed_value].map(u64::from));
         numbers.extend([u64::from(self.has_seen_all_offsets), self.emitted_panes]);
-        if self.withheld_time.is_some() || self.closing.is_some() {
+
+        let has_lookups = self.counts.looked_up > 0;
+        if self.withheld_time.is_some() || self.closing.is_some() || has_lookups {
             numbers.push(self.withheld_time.map_or(-1, Timestamp::millis).cast_unsigned());
         }
         numbers.extend(self.closing.into_iter().flat_map(ClosingProgress::numbers));
+        if has_lookups {
+            if self.closing.is_none() {
+                numbers.extend(ClosingProgress::ABSENT);
+            }
+            for counts in [&self.counts, &self.periods[0], &self.periods[1]] {
+                numbers.extend([counts.looked_up, counts.missed]);
+            }
+        }
         numbers
     }
 
@@ -384,7 +404,11 @@ impl Tally {
         tally.has_seen_all_offsets = numbers.next() == Some(1);
         tally.emitted_panes = numbers.next().unwrap_or(0);
         tally.withheld_time = numbers.next().and_then(|it| Timestamp::from_wire(it.cast_signed()));
-        tally.closing = ClosingProgress::from_numbers(numbers);
+        tally.closing = ClosingProgress::from_numbers(&mut numbers);
+        for counts in std::iter::once(&mut tally.counts).chain(&mut tally.periods) {
+            counts.looked_up = numbers.next().unwrap_or(0);
+            counts.missed = numbers.next().unwrap_or(0);
+        }
         Some(tally)
     }
 
@@ -508,6 +532,21 @@ mod tests {
         tally.add(40, 0, late(30), Some(at(DAY_MS + 9)));
         tally.set_revision(1);
         assert_eq!((tally.recent().late, worst(&tally, 2 * DAY_MS)), (0, 30));
+    }
+
+    #[test]
+    fn the_counts_of_lookups_are_stored_with_and_without_a_request_to_close() {
+        let lookups = RecordCounts {
+            looked_up: 5,
+            missed: 3,
+            ..RecordCounts::default()
+        };
+        for closing in [None, ClosingProgress::from_numbers([7, 1, 60].into_iter())] {
+            let mut tally = Tally::default();
+            tally.add(5, 0, lookups, None);
+            tally.closing = closing;
+            assert_eq!(Tally::from_numbers(tally.numbers().into_iter()), Some(tally));
+        }
     }
 
     #[test]

@@ -144,6 +144,7 @@ impl Compiler<'_> {
             Body::Join(join) => {
                 self.needs_repartition = true;
                 self.open.push(index, Action::PrepareJoin(None));
+                self.open.stage.keeps_keyless = join.keeps_keyless()[0];
                 let field = join.field.clone();
                 State {
                     right: Some(self.right_side(index, step, join)),
@@ -214,6 +215,7 @@ impl Compiler<'_> {
         let mut right = Draft::of_topic(pipeline, &name, &join.topic, time, start);
         right.deployment.max_future_ms = max_future_ms(pipeline, join.operation.grace_ms());
         right.push(index, Action::PrepareJoin(join.key.clone()));
+        right.stage.keeps_keyless = join.keeps_keyless()[1];
         right
     }
 
@@ -304,6 +306,7 @@ impl Draft {
                 after: Vec::new(),
                 writes_as: None,
                 stores_typed_keys: false,
+                keeps_keyless: false,
             },
         }
     }

@@ -152,6 +152,11 @@ impl Findings {
         }
         self.compare_operation(name, &old.deployment.operation, &new.deployment.operation);
         self.compare_action(old, new);
+        if new.keeps_keyless && !old.keeps_keyless {
+            self.changes.push(format!(
+                "step {name} no longer rejects a record without a key, and gives it with null"
+            ));
+        }
         if self.compare_steps(&old.before, &new.before) {
             self.changes.push(format!(
                 "step {name} keeps its state; the records that it holds or that wait for it stay as the old steps made them"

@@ -86,7 +86,10 @@ pub fn steps(stage: &Stage, input: &TopicName, resources: &mut dyn Resources) ->
             return Ok(None);
         }
         // In a repartition topic, only the key may decide.
-        let chain = Chain::new(time, steps, stage.writes_as.is_none(), &mut *resources)?;
+        let mut chain = Chain::new(time, steps, stage.writes_as.is_none(), &mut *resources)?;
+        if stage.keeps_keyless {
+            chain.keep_keyless();
+        }
         Ok(Some(Box::new(chain.decoding(decoder, keeps_bytes)) as Box<dyn Steps>))
     };
     let (is_last, has_state) = (stage.writes_as.is_none(), stage.state.is_some());

@@ -237,7 +237,9 @@ impl Plugins {
         others.retain(|it| it.name != last.name);
         let mut readers = std::collections::VecDeque::from([last.deployment.clone()]);
         while let Some(reader) = readers.pop_front() {
-            for source in others.extract_if(.., |it| reader.inputs().any(|input| it.deployment.writes_to(input))) {
+            let read = Vec::from_iter(reader.inputs().chain(reader.lookup_topics()));
+            let writes_input = |other: &mut Deployed| read.iter().any(|topic| other.deployment.writes_to(topic));
+            for source in others.extract_if(.., writes_input) {
                 upstream.extend(self.status(&source.name));
                 readers.push_back(source.deployment);
             }

@@ -5,7 +5,7 @@
 
 use model::{Fault, FaultCode, Timestamp};
 
-use super::{incomplete, rounded_up};
+use super::{MISSES_LOOKUPS, incomplete, rounded_up};
 use crate::allowance::Allowance;
 use crate::operation::{JoinKind, JoinSpec, Kind, TimeSource};
 use crate::running::{ProcessorStatus, TaskStatus};
@@ -17,7 +17,7 @@ const MAJORITY_RECORDS_MIN: u64 = 3;
 /// The losses that share a fault. The first one that applies describes it.
 const KINDS: [&[Loss]; 5] = [
     &[Loss::Late, Loss::LateKey],
-    &[Loss::Unmatched],
+    &[Loss::Unmatched, Loss::Missed],
     &[Loss::Misordered],
     &[Loss::WithoutKey],
     &[Loss::RejectedResults],
@@ -90,7 +90,8 @@ impl ProcessorStatus {
         let losses = KINDS
             .into_iter()
             .filter(is_small)
-            .map(|kind| (self.rule(kind[0]), kind[0].share(counts)));
+            .filter_map(|kind| kind.iter().find(|loss| loss.share(counts).count > 0))
+            .map(|loss| (self.rule(*loss), loss.share(counts)));
         let (count, total) = (counts.rejected, counts.read());
         let rejected = self
             .rejected()
@@ -162,6 +163,14 @@ impl ProcessorStatus {
                 ..self.late()
             },
             Loss::Unmatched => self.unmatched(),
+            Loss::Missed => Rule {
+                allowance: Allowance::Unmatched,
+                threshold: Threshold::NearlyAll,
+                code: FaultCode::UnmatchedRecords,
+                condition: MISSES_LOOKUPS,
+                what: "found no row in the table of a lookup.".to_owned(),
+                remedy: "Check that the step's `key` gives the keys as the table has them, and that the table's topic is compacted.",
+            },
             Loss::Misordered => self.misordered(),
             Loss::WithoutKey => self.without_key(),
             Loss::RejectedResults => self.rejected_results(),

@@ -86,7 +86,7 @@ impl ProcessorStatus {
         }
 
         match pipeline
-            .filter(|_| fault.condition != super::LACKS_RIGHT)
+            .filter(|_| ![super::LACKS_RIGHT, super::MISSES_LOOKUPS].contains(&&*fault.condition))
             .and_then(|pipeline| remedy(fault.code, pipeline))
         {
             Some(remedy) => Fault { remedy, ..fault },

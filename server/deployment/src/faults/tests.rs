@@ -574,7 +574,50 @@ fn a_window_that_only_the_clock_can_close_names_the_paused_processor_upstream() 
             assert_eq!(warning_codes(&status, 0).contains(&"waits_for_upstream"), is_named);
         }
         status.tasks[0].tally.has_closed_all = true;
-        assert!(!warning_codes(&status, 0).contains(&"waits_for_upstream"));
+        let is_named = warning_codes(&status, 0).contains(&"waits_for_upstream");
+        assert_eq!(is_named, status.deployed.deployment.stage.is_some());
+    }
+}
+
+#[test]
+fn a_pipeline_names_the_paused_processor_upstream_and_does_not_advise_closing_its_windows() {
+    let mut status = stage(r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final""#);
+    read(&mut status, 0, 1, "{}");
+    status.tasks[0].stage = Some(StageProgress {
+        closes_at_ms: Some(600_000),
+        ..StageProgress::default()
+    });
+
+    let mut source = processor(1, r#""rekey":{"field":"a"}"#);
+    source.deployed.name = ProcessorName::new("copy").unwrap();
+    source.tasks[0].phase = TaskPhase::Paused;
+    source.tasks[0].position = Some(model::Offset::new(7));
+
+    for (end, expected) in [(7, "overdue_results"), (8, "waits_for_upstream")] {
+        source.tasks[0].end_offset = Some(model::Offset::new(end));
+        status.upstream = vec![source.clone()];
+        assert_eq!(warning_codes(&status, 60_000), [expected]);
+    }
+}
+
+#[test]
+fn lookups_that_nearly_all_miss_are_a_fault_and_fewer_are_a_warning() {
+    for (missed, allow, faults, warnings) in [
+        (90, "", 1, 0),
+        (89, "", 0, 1),
+        (0, "", 0, 0),
+        (90, r#""unmatched""#, 0, 0),
+    ] {
+        let mut status = stage(&format!(r#""allow":[{allow}]"#));
+        read(
+            &mut status,
+            0,
+            5_000,
+            &format!(r#"{{"looked_up":100,"missed":{missed}}}"#),
+        );
+
+        assert_eq!(codes(&status, 0), ["unmatched_records"][..faults]);
+        assert_eq!(warning_codes(&status, 0), ["unmatched_records"][..warnings]);
     }
 }
 

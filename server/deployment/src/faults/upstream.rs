@@ -3,7 +3,8 @@
 use model::{Fault, FaultCode, Impact, Timestamp};
 
 use super::{held_ms, incomplete};
-use crate::operation::{EmitSpec, Kind};
+use crate::operation::{EmitSpec, Kind, TimeSource};
+use crate::records::Deployment;
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
 use crate::stage::{Source, Writer};
 
@@ -55,8 +56,14 @@ impl ProcessorStatus {
             })
         })?;
         let name = &deployed.name;
-        let detail =
-            format!("The task of {name} for partition {partition} {state}. No window closes until it goes on.");
+        let effect = if self.tasks.iter().any(awaits_table) {
+            "Records wait for the table of a lookup"
+        } else if self.operation().window.is_some() {
+            "No window closes"
+        } else {
+            "The results lack its records"
+        };
+        let detail = format!("The task of {name} for partition {partition} {state}. {effect} until it goes on.");
         let subject = deployed.deployment.pipeline().unwrap_or(name.as_str());
         let remedy = format!("Resume {subject}, or remove the cause that its status gives.");
         Some(incomplete(
@@ -85,7 +92,16 @@ impl ProcessorStatus {
         let is_waiting = |own: &TaskStatus| {
             (writers.is_empty() && own.withheld_time().is_some()) || (needs_clock && self.holds_results(own))
         };
-        has_work && self.tasks.iter().any(is_waiting)
+        let is_waiting = self.tasks.iter().any(is_waiting);
+        if is_waiting && needs_clock && source.deployed.deployment.owed_time(task).is_some() {
+            return true;
+        }
+
+        // Whatever a pipeline does, its results are incomplete, and `close-windows` is refused.
+        let deployment = &self.deployed.deployment;
+        let is_other_pipeline =
+            deployment.stage.is_some() && deployment.pipeline() != source.deployed.deployment.pipeline();
+        has_work && (is_waiting || is_other_pipeline)
     }
 
     /// An aggregate takes each record for a new event. That suits a maximum of updates, so this is only a warning.
@@ -131,4 +147,46 @@ impl ProcessorStatus {
             remedy,
         ))
     }
+}
+
+impl Deployment {
+    /// No result that a task of this processor holds back has an earlier timestamp. `None` if it holds none.
+    #[must_use]
+    pub fn owed_time(&self, task: &TaskStatus) -> Option<Timestamp> {
+        if self.stage.is_some() {
+            return task.stage.as_ref()?.owed_time_ms.map(Timestamp::from_millis);
+        }
+
+        let counts = task.tally.counts;
+        let has_results = counts.waiting > 0 || (self.operation.window.is_some() && counts.used > 0);
+        if !has_results || task.tally.has_closed_all {
+            return None;
+        }
+        let time_ms = task.stream_time?.millis().saturating_sub(held_ms(&self.operation)?);
+        Some(Timestamp::from_millis(time_ms.max(0)))
+    }
+
+    /// The stream time at which a task has given all results that it holds back now. `None` if it holds none.
+    #[must_use]
+    pub fn releases_all_at(&self, task: &TaskStatus) -> Option<Timestamp> {
+        self.owed_time(task)?;
+
+        let held_ms = held_ms(&self.operation).unwrap_or(0);
+        let last_ms = task.stream_time?.millis().saturating_add(held_ms).saturating_add(1);
+        let next_ms = task.stage.as_ref().and_then(|stage| stage.closes_at_ms);
+        Some(Timestamp::from_millis(last_ms.max(next_ms.unwrap_or(0))))
+    }
+
+    /// Whether the event time of a record is its timestamp.
+    #[must_use]
+    pub fn goes_by_timestamps(&self) -> bool {
+        match &self.stage {
+            Some(stage) => !matches!(stage.source, Source::Topic { time: Some(_) }),
+            None => self.operation.time == TimeSource::Record,
+        }
+    }
+}
+
+fn awaits_table(task: &TaskStatus) -> bool {
+    task.stage.as_ref().is_some_and(|stage| stage.awaits_table)
 }

@@ -66,6 +66,7 @@ fn status() -> PipelineStatus {
         after: Vec::new(),
         writes_as: Some(0),
         stores_typed_keys: false,
+        keeps_keyless: false,
     };
     let writer = Writer {
         processor: ProcessorName::new("p.source").unwrap(),

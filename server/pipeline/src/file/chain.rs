@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use deployment::operation::Operation;
+use deployment::operation::{JoinKind, JoinSpec, Operation};
 use deployment::stage::{Action, Template};
 use expression::Aggregation;
 use model::TopicName;
@@ -134,6 +134,18 @@ impl Step {
 
     pub(crate) fn is_route(&self) -> bool {
         matches!(self.body, Body::Stateless(Action::Route(_)))
+    }
+}
+
+impl Join {
+    /// For the left and the right side: whether a record without a key gives a result. The row of a table needs its key.
+    pub(crate) fn keeps_keyless(&self) -> [bool; 2] {
+        match self.operation.join {
+            Some(JoinSpec::StreamTable { kind, .. } | JoinSpec::StreamStream { kind, .. }) => {
+                [kind != JoinKind::Inner, kind == JoinKind::Outer]
+            }
+            _ => [false; 2],
+        }
     }
 }
 

@@ -30,6 +30,8 @@ pub(super) struct State<'a> {
     /// The steps since the previous one with state.
     pub(super) before: Vec<Stateless<'a>>,
     pub(super) is_repartitioned: bool,
+    /// See [`Stage::keeps_keyless`].
+    pub(super) keeps_keyless: bool,
     /// Empty unless the step is a `dedupe`.
     pub(super) id: String,
     /// Both are empty unless the step is a `join`.
@@ -72,6 +74,9 @@ impl<'a> Outline<'a> {
                     deployment,
                     before: std::mem::take(&mut outline.tail),
                     is_repartitioned: time(stage).is_none(),
+                    keeps_keyless: stages
+                        .iter()
+                        .any(|(writer, stage)| writer.output == deployment.input && stage.keeps_keyless),
                     id: std::mem::take(&mut id),
                     right_key: right.map(join_key).unwrap_or_default(),
                     right_time: right.and_then(time).unwrap_or_default(),

@@ -75,6 +75,14 @@ impl Chain {
         })
     }
 
+    /// See [`stage::Stage::keeps_keyless`].
+    pub(super) fn keep_keyless(&mut self) {
+        let steps = self.modules.last_mut().map_or(&mut self.first, |(_, steps)| steps);
+        if let Some(last) = steps.last_mut() {
+            last.keep_keyless();
+        }
+    }
+
     pub(super) fn decoding(self, decoder: Option<Arc<dyn Decoder>>, keeps_bytes: bool) -> Self {
         let mut fields = Vec::new();
         let only_tests = keeps_bytes
@@ -286,6 +294,11 @@ impl<'a> Run<'a> {
             }
             Effect::Value(value) => {
                 let value = &Payload::new(value.as_deref());
+                self.pass(rest, &Record { value, ..*record }, budget)?;
+            }
+            Effect::LookedUp(value, fate) => {
+                self.note(index, fate);
+                let value = &Payload::new(Some(&value));
                 self.pass(rest, &Record { value, ..*record }, budget)?;
             }
             Effect::Key { key, is_json } => {

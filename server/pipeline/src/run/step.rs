@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use deployment::stage::{self, Action, LookupTable};
+use deployment::stage::{self, Action, Fate, LookupTable};
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
 use plugin::schemas::Decoder;
 use sha2::{Digest as _, Sha256};
@@ -44,6 +44,8 @@ enum Work {
     PrepareAggregate,
     PrepareDedupe(Template),
     PrepareJoin(Option<Template>),
+    /// For a side whose records give a result without a partner. They need no key.
+    PrepareOuterJoin(Option<Template>),
 }
 
 /// What becomes of a record.
@@ -52,6 +54,8 @@ pub(super) enum Effect<'a> {
     Drop,
     Route(u32),
     Value(Option<Vec<u8>>),
+    /// The value after a lookup that has searched for a key, and whether it has found a row.
+    LookedUp(Vec<u8>, Fate),
     Key {
         key: Option<Cow<'a, [u8]>>,
         is_json: bool,
@@ -129,6 +133,13 @@ impl Compiled {
 }
 
 impl Step {
+    /// See [`stage::Stage::keeps_keyless`].
+    pub(super) fn keep_keyless(&mut self) {
+        if let Work::PrepareJoin(key) = &mut self.work {
+            self.work = Work::PrepareOuterJoin(key.take());
+        }
+    }
+
     /// Adds the top-level fields that a step reads which leaves the value as it is. `None` for any other step.
     pub(super) fn add_tested_fields(&self, fields: &mut Vec<String>) -> Option<()> {
         match &self.work {
@@ -185,7 +196,12 @@ impl Step {
                     found = Some(json.into());
                 }
                 budget.widen(found.as_ref().map_or(0, |it| it.len()));
-                Effect::Value(Some(with_field(record.value, field, found.as_deref(), budget)?))
+                let value = with_field(record.value, field, found.as_deref(), budget)?;
+                match (key, found) {
+                    (None, _) => Effect::Value(Some(value)),
+                    (Some(_), None) => Effect::LookedUp(value, Fate::Unmatched),
+                    (Some(_), Some(_)) => Effect::LookedUp(value, Fate::Matched),
+                }
             }
             Work::PrepareAggregate if is_tombstone => Effect::Drop,
             Work::PrepareAggregate | Work::PrepareJoin(None) if has_key => Effect::Pass,
@@ -197,6 +213,8 @@ impl Step {
                 Effect::Key { key: None, .. } => return Err(Refusal::Unfit("the `key` of the join is null")),
                 effect => effect,
             },
+            Work::PrepareOuterJoin(None) => Effect::Pass,
+            Work::PrepareOuterJoin(Some(template)) => key_effect(template, record, budget)?,
             Work::PrepareDedupe(template) => match id(template, record, budget) {
                 Ok(Some(id)) => Effect::Id(Some(Cow::Owned(id))),
                 // It is never dropped, so it needs no id.

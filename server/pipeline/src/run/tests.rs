@@ -522,6 +522,7 @@ fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>)
         after: Vec::new(),
         writes_as,
         stores_typed_keys: false,
+        keeps_keyless: false,
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod closing;
 mod inputs;
+mod lookups;
 mod naive;
 mod properties;
 mod shapes;

@@ -108,6 +108,12 @@ impl TaskEntry {
         }
     }
 
+    pub(super) fn set_awaits_table(&self, awaits_table: bool) {
+        if let Some(stage) = &mut self.lock().stage {
+            stage.awaits_table = awaits_table;
+        }
+    }
+
     pub(super) fn set_phase(&self, phase: TaskPhase) {
         self.set_held(false);
         let is_backing_off = matches!(phase, TaskPhase::BackingOff { .. });
@@ -197,8 +203,12 @@ impl TaskEntry {
         status.traps = calls.traps;
         let has_new_phase = status.tally.closing != task.tally().closing;
         status.tally.clone_from(task.tally());
-        let is_held = status.stage.as_ref().is_some_and(|stage| stage.is_held);
-        status.stage = task.stage_progress().map(|stage| StageProgress { is_held, ..stage });
+        let earlier = status.stage.take().unwrap_or_default();
+        status.stage = task.stage_progress().map(|stage| StageProgress {
+            is_held: earlier.is_held,
+            awaits_table: earlier.awaits_table,
+            ..stage
+        });
         drop(status);
 
         // The other tasks of the pipeline wait for this report.

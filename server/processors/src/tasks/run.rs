@@ -325,6 +325,7 @@ impl Job {
             task = match held {
                 Some(wait) => self.hold(task, wait.min(HOLD_INTERVAL), &mut size).await?,
                 None if task.awaits_closing() => self.await_closing(task, &mut size).await?,
+                None if self.awaits_fillers().await => self.hold(task, Duration::ZERO, &mut size).await?,
                 None => self.read_and_process(task, &mut inputs, &mut size).await?,
             };
             // With a backlog, a read never waits. Steps and queries then take turns.
@@ -384,6 +385,12 @@ impl Job {
             return Err(halt);
         }
         let call = match read {
+            Read::Rows(steps) if !self.tables_cover(&steps) => {
+                // The tasks that fill the tables may need the turn.
+                inputs.turn = None;
+                inputs.put_back(steps, &task);
+                return Ok(task);
+            }
             Read::Rows(steps) => {
                 let steps = Arc::new(steps);
                 let decoded = match self.decode(steps.clone(), task.positions()).await {

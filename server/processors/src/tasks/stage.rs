@@ -22,6 +22,7 @@ use streams::{Definition, Plugin, ResultRow, Task};
 use tokio::time::timeout;
 
 use super::ends::high_watermarks;
+use super::lookups::FillerWatch;
 use super::run::Job;
 use super::tables::Table;
 use crate::modules::Modules;
@@ -42,6 +43,7 @@ const SAMPLED_RESULTS_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct StageRun {
     pub(super) tables: Vec<Arc<Table>>,
+    pub(super) fillers: FillerWatch,
     /// See [`deployment::typed_keys`].
     pub(super) has_typed_keys: bool,
     /// `None` until the pipeline's text has been read.

@@ -2,6 +2,8 @@
 //!
 //! The last record of a key in a partition counts. If several partitions have the key, as after they were added or with different
 //! partitioners, the one with the latest timestamp does. The order in which the partitions are read therefore makes no difference.
+//!
+//! A record that its topic has deleted leaves the table too, because a table that is read again would lack it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
@@ -73,16 +75,23 @@ struct Entries {
     /// The last record of the key in each partition that has it.
     keys: HashMap<Box<[u8]>, Vec<Version>>,
     /// Why the key serde has refused these stored keys. A client without the serde has probably written them as plain text.
-    undecodable_keys: HashMap<Box<[u8]>, Box<str>>,
+    undecodable_keys: HashMap<Box<[u8]>, UndecodableKey>,
     size_bytes: usize,
     /// The partitions that have not been read to their end yet. They may have an older value for a key that is deleted.
     loading: usize,
     may_have_key_schemas: bool,
 }
 
+struct UndecodableKey {
+    partition: PartitionIndex,
+    offset: Offset,
+    reason: Box<str>,
+}
+
 struct Version {
     timestamp: Timestamp,
     partition: PartitionIndex,
+    offset: Offset,
     value: Option<Bytes>,
     /// Why the serde could not decode the value, which is then `None`.
     flaw: Option<Box<str>>,
@@ -184,7 +193,8 @@ impl LookupTable for Table {
 
         let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
         let of_value = entries.latest(key).and_then(|latest| latest.flaw.as_ref());
-        of_value.or(entries.undecodable_keys.get(key)).map(ToString::to_string)
+        let of_key = entries.undecodable_keys.get(key).map(|undecodable| &undecodable.reason);
+        of_value.or(of_key).map(ToString::to_string)
     }
 }
 
@@ -227,6 +237,7 @@ impl Reader {
             bytes_max: FETCH_BYTES_MAX,
             ..FetchLimits::default()
         };
+        let mut log_start = None;
         loop {
             // Without a backlog, the fetch waits and brings little.
             let mut turn = None;
@@ -255,6 +266,14 @@ impl Reader {
             };
             let is_loaded = is_loading && fetched.next >= fetched.high_watermark;
             is_loading &= !is_loaded;
+
+            if let Some(moved) = fetched.log_start.filter(|found| Some(*found) > log_start)
+                && log_start.replace(moved).is_some()
+            {
+                let mut entries = self.contents.entries.write().unwrap_or_else(PoisonError::into_inner);
+                entries.forget_below(index, moved);
+            }
+
             if self.apply(index, &fetched.records, &misfits, is_loaded) > table_bytes_max() {
                 return End::TooLarge;
             }
@@ -326,7 +345,7 @@ impl Reader {
         let mut entries = self.contents.entries.write().unwrap_or_else(PoisonError::into_inner);
         for (index, record) in records.iter().enumerate() {
             match misfits.get(index).and_then(Option::as_ref) {
-                Some(misfit) if misfit.role == Role::KeySerde => entries.put_undecodable_key(record, misfit),
+                Some(misfit) if misfit.role == Role::KeySerde => entries.put_undecodable_key(partition, record, misfit),
                 misfit => entries.put(partition, record, misfit),
             }
         }
@@ -358,6 +377,7 @@ impl Entries {
         versions.push(Version {
             timestamp: record.timestamp,
             partition,
+            offset: record.offset,
             value: record
                 .value
                 .as_deref()
@@ -371,17 +391,39 @@ impl Entries {
         }
     }
 
-    fn put_undecodable_key(&mut self, record: &Record, misfit: &Misfit) {
+    fn put_undecodable_key(&mut self, partition: PartitionIndex, record: &Record, misfit: &Misfit) {
         let Some(key) = record.key.as_deref() else { return };
-        let size_of = |reason: &str| ENTRY_OVERHEAD_BYTES + key.len() + reason.len();
 
         if let Some(earlier) = self.undecodable_keys.remove(key) {
-            self.size_bytes -= size_of(&earlier);
+            self.size_bytes -= earlier.size_bytes(key);
         }
         if record.value.is_some() {
-            let reason = misfit.to_string();
-            self.size_bytes += size_of(&reason);
-            self.undecodable_keys.insert(key.into(), reason.into());
+            let undecodable = UndecodableKey {
+                partition,
+                offset: record.offset,
+                reason: misfit.to_string().into(),
+            };
+            self.size_bytes += undecodable.size_bytes(key);
+            self.undecodable_keys.insert(key.into(), undecodable);
+        }
+    }
+
+    /// Removes the records that a partition no longer has.
+    fn forget_below(&mut self, partition: PartitionIndex, log_start: Offset) {
+        self.keys.retain(|key, versions| {
+            self.size_bytes -= size_bytes(key, versions);
+            versions.retain(|version| version.partition != partition || version.offset >= log_start);
+
+            let is_needed = has_value(versions) || (self.loading > 0 && !versions.is_empty());
+            if is_needed {
+                self.size_bytes += size_bytes(key, versions);
+            }
+            is_needed
+        });
+
+        let is_deleted = |found: &UndecodableKey| found.partition == partition && found.offset < log_start;
+        for (key, undecodable) in self.undecodable_keys.extract_if(|_, found| is_deleted(found)) {
+            self.size_bytes -= undecodable.size_bytes(&key);
         }
     }
 
@@ -392,6 +434,12 @@ impl Entries {
                 self.size_bytes -= size_bytes(&key, &versions);
             }
         }
+    }
+}
+
+impl UndecodableKey {
+    fn size_bytes(&self, key: &[u8]) -> usize {
+        ENTRY_OVERHEAD_BYTES + key.len() + self.reason.len()
     }
 }
 

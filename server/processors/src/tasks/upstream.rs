@@ -6,7 +6,8 @@
 //!                  its tasks have committed all results for them
 //! ```
 //! Whatever comes after such a round was produced at least 2 seconds after the records of the mark. It would be late without a slow
-//! task too. `idle_after` needs a round for each time that it acts.
+//! task too. `idle_after` needs a round for each time that it acts. That round also finds the results that wait in open windows upstream,
+//! which the clock must not overtake.
 //!
 //! A pipeline counts as one processor. Each of its stages waits for all that is upstream of `from` and of its joins' topics.
 
@@ -20,7 +21,7 @@ use deployment::placement::Placement;
 use deployment::running::{Deployed, TaskStatus};
 use deployment::stage::{Stage, StateAction};
 use deployment::{Deployment, ProcessorName};
-use model::{Monotonic, Offset, PartitionIndex, TopicName, TopicPartition};
+use model::{Monotonic, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
 use streams::task::{SILENT_AFTER, TimeMark, Upstream};
 use streams::{Task, TopicEnds};
 use tokio::task::JoinSet;
@@ -53,15 +54,24 @@ struct Chain {
     has_branches: bool,
     /// The task belongs to a pipeline in which no step can find a record late.
     takes_any_order: bool,
+    /// The task, or a processor on the way to it, does not take the timestamp of a result for its event time.
+    has_other_times: bool,
 }
 
 struct Round {
     /// `None` in a round for `idle_after`.
     mark: Option<TimeMark>,
     /// It holds one future, and aborts that when it is dropped.
-    waiting: JoinSet<Vec<Offset>>,
-    /// Where the task's inputs ended once the processors upstream were done.
-    ends: Option<Vec<Offset>>,
+    waiting: JoinSet<RoundEnd>,
+    end: Option<RoundEnd>,
+}
+
+/// What a round has found once the processors upstream were done.
+struct RoundEnd {
+    /// Where the task's inputs ended.
+    offsets: Vec<Offset>,
+    /// The earliest timestamp of the results that those processors still held back.
+    owed_time: Option<Timestamp>,
 }
 
 impl Job {
@@ -82,17 +92,22 @@ impl Job {
         watch.end_round(task);
         watch.take_mark(task.time_mark(), now);
         let is_idle = task.time_mark().is_none() && task.idle_deadline().is_some_and(|at| at <= now);
+
+        // After new rows, other windows may be open upstream than the round has seen.
+        watch.round.take_if(|round| round.mark.is_none() && !is_idle);
+
         if watch.round.is_none() && (is_idle || watch.has_old_mark(0, now)) {
             let mut waiting = JoinSet::new();
             waiting.spawn(round(
                 parts.clone(),
                 watch.chain.processors.clone(),
                 self.inputs.partitions.clone(),
+                is_idle && watch.chain.has_other_times,
             ));
             watch.round = Some(Round {
                 mark: watch.marks.pop_front().map(|(_, mark)| mark),
                 waiting,
-                ends: None,
+                end: None,
             });
         }
         match watch.round.is_some() || task.time_mark().is_some() {
@@ -106,18 +121,23 @@ impl UpstreamWatch {
     fn end_round(&mut self, task: &mut Task) {
         let Some(round) = &mut self.round else { return };
         match round.waiting.try_join_next() {
-            Some(Ok(ends)) => round.ends = Some(ends),
+            Some(Ok(end)) => round.end = Some(end),
             Some(Err(_)) => {
                 self.round = None;
                 return;
             }
             None => {}
         }
-        let Some(ends) = &round.ends else { return };
-        if task.positions().iter().zip(ends).all(|(position, end)| position >= end) {
+        let Some(found) = &round.end else { return };
+        if task
+            .positions()
+            .iter()
+            .zip(&found.offsets)
+            .all(|(position, end)| position >= end)
+        {
             match round.mark {
                 Some(mark) => task.release_time(mark),
-                None => task.allow_idle(),
+                None => task.allow_idle(found.owed_time),
             }
             self.round = None;
         }
@@ -168,6 +188,7 @@ impl Chain {
     fn add_writers(&mut self, reader: &Deployment, deployed: &[Deployed], visited: &mut BTreeSet<ProcessorName>) {
         let is_read = |topic: &TopicName| reader.inputs().any(|input| input == topic);
         let writers = Vec::from_iter(deployed.iter().filter(|it| it.deployment.outputs().any(is_read)));
+        self.has_other_times |= !writers.is_empty() && !reader.goes_by_timestamps();
         self.has_branches |= writers.len() > 1 || reader.inputs().count() > 1;
         for writer in writers {
             if visited.insert(writer.name.clone()) {
@@ -196,6 +217,29 @@ pub(crate) fn processors_upstream(stage: &Deployed, deployed: &[Deployed]) -> Ve
     Chain::of(&stage.name, &stage.deployment, deployed).processors
 }
 
+/// The processors whose results reach a lookup table of `reader`, the furthest first. Empty if one of them depends on the reader's
+/// pipeline, because they would wait for each other.
+pub(super) fn processors_filling(table: &TopicName, reader: &Deployment, deployed: &[Deployed]) -> Vec<Deployed> {
+    let mut needed = vec![table];
+    let mut others = Vec::from_iter(deployed.iter().map(|other| &*other.deployment));
+    while let Some(topic) = needed.pop() {
+        for writer in others.extract_if(.., |other| other.outputs().any(|output| output == topic)) {
+            if writer.pipeline() == reader.pipeline() {
+                return Vec::new();
+            }
+            needed.extend(writer.inputs().chain(writer.lookup_topics()));
+        }
+    }
+
+    let as_input = Deployment {
+        input: table.clone(),
+        ..reader.clone()
+    };
+    let mut chain = Chain::default();
+    chain.add_writers(&as_input, deployed, &mut BTreeSet::new());
+    chain.processors
+}
+
 /// A stream-table join has no processor upstream, because a deployment is refused for that.
 fn finds_records_late(deployment: &Deployment) -> bool {
     let (operation, stage) = (&deployment.operation, deployment.stage.as_ref());
@@ -205,11 +249,52 @@ fn finds_records_late(deployment: &Deployment) -> bool {
         || operation.window.as_ref().is_some_and(|it| *it != WindowSpec::Global {})
 }
 
-/// Returns the ends of `inputs` once they have the results of all that is upstream now.
-async fn round(parts: Arc<TaskParts>, chain: Vec<Deployed>, inputs: Vec<TopicPartition>) -> Vec<Offset> {
+/// Returns once `inputs` have the results of all that is upstream now. With `awaits_windows`, that includes the open windows.
+async fn round(
+    parts: Arc<TaskParts>,
+    chain: Vec<Deployed>,
+    inputs: Vec<TopicPartition>,
+    awaits_windows: bool,
+) -> RoundEnd {
+    let mut owed_times = Vec::new();
     for deployed in &chain {
         await_results(&parts.client, &*parts.placement, &parts.deployments, deployed).await;
+
+        if awaits_windows {
+            await_open_windows(&parts.deployments, deployed).await;
+        } else {
+            let tasks = parts.deployments.tasks(deployed);
+            owed_times.extend(tasks.iter().filter_map(|task| deployed.deployment.owed_time(task)));
+        }
     }
+
+    RoundEnd {
+        offsets: ends_of(&parts, &inputs).await,
+        owed_time: owed_times.into_iter().min(),
+    }
+}
+
+/// Returns once all results are committed that the processor holds back now.
+async fn await_open_windows(deployments: &Deployments, deployed: &Deployed) {
+    let deployment = &deployed.deployment;
+    let mut needed_times = BTreeMap::new();
+    for task in deployments.tasks(deployed) {
+        needed_times.insert(task.partition, deployment.releases_all_at(&task));
+    }
+
+    let is_open = |task: &TaskStatus| {
+        let is_behind = needed_times
+            .get(&task.partition)
+            .is_some_and(|time| task.closed_time < *time);
+        is_behind && (task.position.is_none() || deployment.owed_time(task).is_some())
+    };
+    while deployments.tasks(deployed).iter().any(is_open) {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The high watermarks. It tries until it has all.
+pub(super) async fn ends_of(parts: &TaskParts, inputs: &[TopicPartition]) -> Vec<Offset> {
     let mut ends = Vec::new();
     while let Some(input) = inputs.get(ends.len()) {
         let end = parts
@@ -230,6 +315,27 @@ pub(crate) async fn await_results(
     deployments: &Deployments,
     deployed: &Deployed,
 ) {
+    let mut tasks = await_reading(client, placement, deployments, deployed).await;
+
+    // A task may itself wait for its time, or still be closing windows.
+    let mut latest = BTreeMap::new();
+    for task in &tasks {
+        latest.insert(task.partition, task.stream_time.max(task.withheld_time()));
+    }
+    let is_closing = |task: &TaskStatus| latest.get(&task.partition).is_some_and(|time| task.closed_time < *time);
+    while tasks.iter().any(is_closing) {
+        sleep(POLL_INTERVAL).await;
+        tasks = deployments.tasks(deployed);
+    }
+}
+
+/// Returns the tasks of a processor once they have committed all that its inputs hold now.
+pub(super) async fn await_reading(
+    client: &Client,
+    placement: &dyn Placement,
+    deployments: &Deployments,
+    deployed: &Deployed,
+) -> Vec<TaskStatus> {
     let topics = Vec::from_iter(deployed.deployment.inputs().cloned());
     let mut ends = high_watermarks(client, placement, topics.clone()).await;
     while ends.values().flatten().any(Option::is_none) {
@@ -241,16 +347,7 @@ pub(crate) async fn await_results(
         sleep(POLL_INTERVAL).await;
         tasks = deployments.tasks(deployed);
     }
-    // A task may itself wait for its time, or still be closing windows.
-    let mut latest = BTreeMap::new();
-    for task in &tasks {
-        latest.insert(task.partition, task.stream_time.max(task.withheld_time()));
-    }
-    let is_closing = |task: &TaskStatus| latest.get(&task.partition).is_some_and(|time| task.closed_time < *time);
-    while tasks.iter().any(is_closing) {
-        sleep(POLL_INTERVAL).await;
-        tasks = deployments.tasks(deployed);
-    }
+    tasks
 }
 
 /// `tasks` are sorted by partition. A task that has no status yet has read nothing.
@@ -300,6 +397,41 @@ mod tests {
         let merged = [("c", "d"), ("b", "c"), ("a", "c")];
         assert_eq!(upstream(&merged), (names(&["b-c", "a-c"]), true));
         assert_eq!(upstream(&[("a", "b"), ("b", "a")]), (Vec::new(), false));
+    }
+
+    fn stages_of(name: &str, text: &str) -> Vec<Deployed> {
+        let parsed = Pipeline::parse(name, text.as_bytes()).unwrap();
+        let stages = compile(&parsed, &|_| None).unwrap().stages.into_iter();
+        Vec::from_iter(stages.map(|(name, deployment)| Deployed {
+            name,
+            deployment: Arc::new(deployment),
+            since: Timestamp::from_millis(0),
+        }))
+    }
+
+    #[test]
+    fn a_lookup_waits_for_all_that_fills_its_table_unless_that_depends_on_it() {
+        let lookup = |topic: &str| format!("steps: [{{ lookup: {{ topic: {topic}, key: key, as: row }} }}]");
+        let table = TopicName::new("table").unwrap();
+
+        for (first, expected) in [
+            ("from: raw".to_owned(), &["first.source", "second.source"][..]),
+            ("from: out".to_owned(), &[]),
+            (format!("from: raw\n{}", lookup("out")), &[]),
+        ] {
+            let deployed = [
+                stages_of("p", &format!("from: in\nto: out\n{}", lookup("table"))),
+                stages_of("second", "from: between\nto: table"),
+                stages_of("first", &format!("{first}\nto: between")),
+            ]
+            .concat();
+
+            let found = processors_filling(&table, &deployed[0].deployment, &deployed);
+            assert_eq!(
+                Vec::from_iter(found.iter().map(|filler| filler.name.as_str())),
+                expected
+            );
+        }
     }
 
     #[test]

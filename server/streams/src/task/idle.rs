@@ -14,6 +14,9 @@ use super::operator::Operator;
 use super::setback::Halt;
 use super::step::Step;
 
+/// How long a task waits before it asks again whether the processors upstream still owe a result.
+const OWED_PAUSE: Duration = Duration::from_secs(1);
+
 #[derive(Clone, Copy, Default)]
 pub(super) struct Idle {
     /// When the last rows arrived.
@@ -69,9 +72,10 @@ impl Idle {
             TimeSource::Processing => wall_clock,
             _ => gained.min(wall_clock),
         };
-        if operator.next_close()?.is_some_and(|close| close <= now) {
+        let reached = core.idle_limit().map_or(now, |limit| limit.min(now));
+        if operator.next_close()?.is_some_and(|close| close <= reached) {
             let core = operator.core_mut();
-            (core.stream_time, core.last_row) = (core.stream_time.max(Some(now)), None);
+            (core.stream_time, core.last_row) = (core.stream_time.max(Some(reached)), None);
             core.uncommitted.is_changed = true;
             operator.catch_up(step)?;
         }
@@ -83,6 +87,7 @@ impl Idle {
         let lag_ms = wall_clock.millis() - now.millis();
         let on_wall_clock = |close: Timestamp| Timestamp::from_millis(close.millis().saturating_add(lag_ms));
         self.next = match next_close {
+            Some(close) if reached < close && close <= now => Next::At(operator.core().schedule.now().plus(OWED_PAUSE)),
             Some(close) => Next::At(operator.core().monotonic(on_wall_clock(close))),
             None => Next::Never,
         };

@@ -250,6 +250,8 @@ impl Staging {
             read_offset: sequencer.map_or(self.position, Sequencer::first_unread).get(),
             has_read_ahead: sequencer.is_some_and(|it| it.first_unread() < it.frontier),
             is_held: false,
+            awaits_table: false,
+            owed_time_ms: None,
             can_close_windows: true,
             withheld_time_ms: withheld.filter(|time| Some(*time) > stream_time).map(Timestamp::millis),
         }

@@ -42,6 +42,8 @@ pub(super) struct Permits {
     pub holds_time: bool,
     released: TimeMark,
     pub is_idle_allowed: bool,
+    /// How far the clock may move stream time. A result with this timestamp is still to come.
+    pub idle_limit: Option<Timestamp>,
 }
 
 impl Task {
@@ -89,9 +91,12 @@ impl Task {
         deadline.filter(|_| permits.is_needed && !permits.is_idle_allowed && core.are_sources_silent())
     }
 
-    /// Says that no processor upstream is behind. That holds for the next [`Task::on_idle`], unless rows come first.
-    pub fn allow_idle(&mut self) {
-        self.operator.core_mut().permits.is_idle_allowed = true;
+    /// Says that no processor upstream is behind. That holds for the next [`Task::on_idle`], unless rows come first. The clock
+    /// does not move stream time beyond `owed_time`, the earliest timestamp of the results that those processors hold back.
+    pub fn allow_idle(&mut self, owed_time: Option<Timestamp>) {
+        let permits = &mut self.operator.core_mut().permits;
+        permits.is_idle_allowed = true;
+        permits.idle_limit = owed_time;
     }
 
     /// The stream time up to which all results have been emitted. It is behind while windows close, or updates wait for their interval.
@@ -104,6 +109,11 @@ impl Task {
 impl Core {
     pub(super) fn is_upstream_caught_up(&self) -> bool {
         !self.permits.is_needed || (self.permits.is_idle_allowed && self.withheld_time().is_none())
+    }
+
+    /// See [`Task::allow_idle`].
+    pub(super) fn idle_limit(&self) -> Option<Timestamp> {
+        self.permits.idle_limit.filter(|_| self.permits.is_needed)
     }
 
     /// The highest event time that waits for the processors upstream.

@@ -134,6 +134,7 @@ fn deployment(input: &str, source: Source) -> Deployment {
             after: Vec::new(),
             writes_as: None,
             stores_typed_keys: false,
+            keeps_keyless: false,
         }),
         ..decode_value(format!(r#"{{"input":"{input}",{fields}}}"#).as_bytes()).unwrap()
     }

@@ -65,7 +65,28 @@ fn the_clock_closes_nothing_until_no_processor_upstream_is_behind() {
     shell.run(&mut task, Task::on_idle);
     assert!(shell.results.is_empty());
     assert_eq!(task.idle_deadline(), Some(Monotonic::from_millis(1_000)));
-    task.allow_idle();
+    task.allow_idle(None);
     shell.run(&mut task, Task::on_idle);
     assert_eq!(results(&shell), ["0"]);
+}
+
+#[test]
+fn the_clock_does_not_overtake_a_result_that_is_owed() {
+    let events = [1, 9].map(|time| event("k", time));
+    let mut shell = Shell::default();
+    let mut task = start(&shell, Upstream::InOrder);
+    feed(&mut task, &mut shell, &events, 0, 1);
+
+    task.set_clock(Monotonic::from_millis(5_000));
+    task.allow_idle(Some(Timestamp::from_millis(9)));
+    shell.run(&mut task, Task::on_idle);
+    assert!(shell.results.is_empty());
+    assert_eq!(task.idle_deadline(), Some(Monotonic::from_millis(6_000)));
+
+    feed(&mut task, &mut shell, &events, 1, 2);
+    task.set_clock(Monotonic::from_millis(10_000));
+    task.allow_idle(Some(Timestamp::from_millis(19)));
+    shell.run(&mut task, Task::on_idle);
+    assert_eq!(results(&shell), ["0,1"]);
+    assert_eq!(task.stream_time(), Some(Timestamp::from_millis(19)));
 }

@@ -137,6 +137,10 @@ impl Model {
         } else {
             row.key.clone()
         };
+        if !join.has_key && key.is_none() && keeps_keyless(join, true) {
+            return Some(row);
+        }
+
         self.outcome.dead_letters += usize::from(key.is_none());
         Some(Row {
             group: key.clone()?,
@@ -260,6 +264,11 @@ impl Model {
                 true => matches.push((other, Some(row), carried)),
                 false => matches.push((Some(row), other, carried)),
             };
+            if row.key.is_none() {
+                give(None, row.carried);
+                continue;
+            }
+
             let others = rows.iter().enumerate().filter(|(_, it)| it.is_right != row.is_right);
             let (partner, carried) = match join.form {
                 Form::StreamTable { .. } if row.is_right => continue,
@@ -335,6 +344,10 @@ fn read(log: &Log, versions: [&Shape; 2]) -> Vec<Row> {
     rows
 }
 
+fn keeps_keyless(join: &Join, is_right: bool) -> bool {
+    join.form != Form::TableTable && (join.kind == "outer" || (join.kind == "left" && !is_right))
+}
+
 /// `None` if the record is rejected.
 fn through(row: Row, steps: &[Plain], next: Option<&State>, routed: &mut Vec<String>) -> Option<Vec<Row>> {
     let mut rows = vec![row];
@@ -347,6 +360,7 @@ fn through(row: Row, steps: &[Plain], next: Option<&State>, routed: &mut Vec<Str
     for row in &mut rows {
         row.group = match next {
             Some(State::Dedupe { by, .. }) if row.value.is_some() => row.by(*by)?,
+            Some(State::Join(join)) if row.key.is_none() && keeps_keyless(join, false) => String::new(),
             Some(State::Aggregate(_) | State::Join(_)) => row.key.clone()?,
             _ => String::new(),
         };

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{CallContext, Isolation, Start};
+use deployment::Deployment;
 use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use deployment::running::{TaskPhase, TaskStatus};
 use model::Offset;
@@ -38,7 +39,11 @@ async fn deploy_revenue(node: &TestNode) {
 /// The stages come one by one, so the first is deployed last.
 pub(super) async fn deploy_pipeline(node: &TestNode, text: &str) {
     node.broker.enable_transactions();
-    let pipeline = Pipeline::parse("p", text.as_bytes()).unwrap();
+    deploy_named(node, "p", text, false).await;
+}
+
+pub(super) async fn deploy_named(node: &TestNode, name: &str, text: &str, paused: bool) {
+    let pipeline = Pipeline::parse(name, text.as_bytes()).unwrap();
     node.topics(&[pipeline.from().as_str()]);
     for (name, deployment) in compile(&pipeline, &|_| None).unwrap().stages.into_iter().rev() {
         let topics = [
@@ -48,7 +53,7 @@ pub(super) async fn deploy_pipeline(node: &TestNode, text: &str) {
             deployment.output.clone(),
         ];
         node.topics(&topics.each_ref().map(|it| it.as_str()));
-        deploy(node, name.as_str(), &deployment).await;
+        deploy(node, name.as_str(), &Deployment { paused, ..deployment }).await;
     }
 }
 
@@ -101,6 +106,63 @@ fn a_pipeline_waits_for_its_table_and_goes_on_after_its_topic_was_trimmed() {
             .await;
         let task = await_status(&node, READER, is_done).await;
         assert_eq!((task.tally.counts.read(), task.tally.counts.deleted_unread), (3, 0));
+        node.stop().await;
+    });
+}
+
+const ENRICH: &str = "{ from: orders, steps: [{ lookup: { topic: customers, key: key, as: name } }], to: enriched }";
+
+#[test]
+fn a_lookup_waits_for_the_pipeline_that_fills_its_table() {
+    const COPY: &str = "{ from: changes, to: customers }";
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC]);
+        deploy_named(&node, "copy", COPY, true).await;
+        deploy_pipeline(&node, ENRICH).await;
+
+        // The second time, the task has long loaded its table.
+        let expected = [r#"{"name":1}"#, r#"{"name":2}"#];
+        for count in 1..=2 {
+            deploy_named(&node, "copy", COPY, true).await;
+            await_status(&node, "copy.source", |task| task.phase == TaskPhase::Paused).await;
+            node.send("changes", "ada", Some(count.to_string().into())).await;
+            node.send("orders", "ada", Some("{}".into())).await;
+
+            let is_waiting = |task: &TaskStatus| task.stage.as_ref().is_some_and(|stage| stage.awaits_table);
+            await_status(&node, "p.source", is_waiting).await;
+            deploy_named(&node, "copy", COPY, false).await;
+            node.await_values("enriched", &expected[..count]).await;
+        }
+        node.stop().await;
+    });
+}
+
+#[test]
+fn a_lookup_forgets_the_rows_that_its_topic_has_deleted() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC, "customers", "changes"]);
+        node.send("customers", "ada", Some("1".into())).await;
+        let kept = node.send("customers", "bob", Some("2".into())).await;
+        deploy_named(&node, "copy", "{ from: changes, to: customers }", false).await;
+        deploy_pipeline(&node, ENRICH).await;
+        node.send("orders", "ada", Some("{}".into())).await;
+        node.await_values("enriched", &[r#"{"name":1}"#]).await;
+
+        let context = CallContext::anonymous();
+        let table = partition_of("customers", 0);
+        node.client.delete_records(&context, &table, Some(kept)).await.unwrap();
+        // The next orders wait for this change, and the fetch that brings it has the new start.
+        node.send("changes", "eve", Some("3".into())).await;
+        for key in ["ada", "bob"] {
+            node.send("orders", key, Some("{}".into())).await;
+        }
+
+        let expected = [r#"{"name":1}"#, r#"{"name":null}"#, r#"{"name":2}"#];
+        node.await_values("enriched", &expected).await;
         node.stop().await;
     });
 }

@@ -11,7 +11,7 @@ use model::Timestamp;
 use plugin::Digest;
 
 use super::node::{TestNode, topic_name};
-use super::pipelines::deploy_pipeline;
+use super::pipelines::{deploy_named, deploy_pipeline};
 use super::{await_status, deploy, deployment, run};
 
 async fn produce(node: &TestNode, topic: &str, times_ms: &[i64]) {
@@ -113,4 +113,46 @@ fn a_paused_task_upstream_makes_no_record_of_a_pipeline_late() {
         node.await_values("p-out", &[r#"{"n":3}"#, r#"{"n":1}"#]).await;
         node.stop().await;
     });
+}
+
+#[test]
+fn the_clock_closes_no_window_for_which_a_pipeline_upstream_still_owes_a_result() {
+    let aggregate = |size: &str, fields: &str| {
+        format!(
+            "steps: [{{ aggregate: {{ window: {{ type: tumbling, size: {size} }}, emit: final, fields: {fields} }} }}]"
+        )
+    };
+    let short = format!(
+        "from: clicks\nto: p-in\n{}",
+        aggregate("10ms", "{ n: count(), at: window.start }")
+    );
+
+    for time in ["timestamp", "value.at"] {
+        let sums = aggregate("20ms", "{ n: sum(value.n) }");
+        let long = format!("from: p-in\nto: p-out\nidle_after: 1ms\ntime: {time}\n{sums}");
+        run(async {
+            let folder = tempfile::tempdir().unwrap();
+            let node = TestNode::start(folder.path());
+            node.topics_of("p");
+            deploy_named(&node, "short", &short, false).await;
+            deploy_pipeline(&node, &long).await;
+
+            produce(&node, "clicks", &[1_000, 1_011, 1_012]).await;
+            await_status(&node, "p.aggregate", |task| task.processed == 1).await;
+            // Without the open window upstream, the clock would close the long one by then.
+            tokio::time::sleep(Duration::from_millis(700)).await;
+
+            produce(&node, "clicks", &[1_020]).await;
+            await_status(&node, "p.aggregate", |task| task.processed == 2).await;
+            produce(&node, "clicks", &[1_040]).await;
+            let first = loop {
+                if let Some(record) = node.records("p-out").await.first() {
+                    break record.value.clone();
+                }
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            };
+            assert_eq!(first.unwrap(), r#"{"n":3}"#, "{time}");
+            node.stop().await;
+        });
+    }
 }

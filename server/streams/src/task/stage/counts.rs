@@ -2,6 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use deployment::stage::{Action, CountChange, Fate, Stage, Step, StepCounts};
+use deployment::tally::RecordCounts;
 use model::checksum::crc32c;
 
 /// The first number of the stored counts. Those in another format are not restored.
@@ -129,6 +130,17 @@ pub(in crate::task) fn with_rejected_results(encoded: &[u8], stage: &Stage, outp
     bytes.freeze()
 }
 
+/// Counts each row once, so that a lookup which always matches does not hide one that never does.
+pub(super) fn count_lookups(changes: &[CountChange], counts: &mut RecordCounts) {
+    for of_row in changes.chunk_by(|one, next| one.row == next.row) {
+        let has = |fate: Fate| of_row.iter().any(|change| change.fate == fate);
+        let is_missed = has(Fate::Unmatched);
+
+        counts.looked_up += u64::from(is_missed || has(Fate::Matched));
+        counts.missed += u64::from(is_missed);
+    }
+}
+
 fn read_numbers<const N: usize>(bytes: &mut &[u8]) -> Option<[u64; N]> {
     let mut numbers = [0; N];
     for number in &mut numbers {
@@ -193,6 +205,7 @@ impl ListCounts {
             Fate::Routed => step.routed += 1,
             Fate::Rejected => step.rejected += 1,
             Fate::Added(count) => step.added += u64::from(count),
+            Fate::Matched | Fate::Unmatched => {}
         }
     }
 
@@ -241,6 +254,7 @@ mod tests {
             after: Vec::new(),
             writes_as: None,
             stores_typed_keys: false,
+            keeps_keyless: false,
         };
         let (mut counts, mut bytes) = (Counts::new(&stage), BytesMut::from("cursor"));
         counts.before.entered = 5;

@@ -124,7 +124,7 @@ impl Sealer {
 /// How far the event time of a result can be behind the stream time at which it arises.
 ///
 /// A transform, a running total and a table join answer each row at once. Their results are no later than that row is.
-fn delay_ms(definition: &Definition) -> i64 {
+pub(super) fn delay_ms(definition: &Definition) -> i64 {
     match *definition {
         Definition::Aligned(it) if it.emit == Emit::Final => it.grace_ms,
         Definition::Aligned(it) => longest_ms(it.windows) + it.grace_ms,

@@ -10,6 +10,7 @@ use plugin::{Batch, BatchBuilder, CallError, TrapKind};
 
 use super::Staging;
 use super::closing::not_in_future;
+use super::counts::count_lookups;
 use super::outlet::Passed;
 use super::steps::StepList;
 use crate::definition::Definition;
@@ -151,6 +152,7 @@ fn run_after(
                 made.push((range.start + index, result));
             }
         }
+        count_lookups(&reply.changes, &mut outcome.unused);
         outcome.of_results.changes.extend(reply.changes);
         for (index, reason) in reply.rejected {
             outcome.of_results.rejected += 1;

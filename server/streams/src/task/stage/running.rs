@@ -62,7 +62,11 @@ impl Task {
     #[must_use]
     pub fn stage_progress(&self) -> Option<StageProgress> {
         let core = self.core();
-        core.stage.as_deref().map(|stage| stage.progress(core.stream_time))
+        let progress = core.stage.as_deref()?.progress(core.stream_time);
+        Some(StageProgress {
+            owed_time_ms: core.owed_timestamp_ms(),
+            ..progress
+        })
     }
 
     /// The time that the writer of a repartition topic has reached. All its results with a lower carried time have been emitted.

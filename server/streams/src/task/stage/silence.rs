@@ -11,6 +11,7 @@ use model::{Monotonic, Timestamp, TopicName};
 use plugin::Batch;
 
 use super::envelope::Claim;
+use super::outlet::delay_ms;
 use super::{Front, TopicEnds};
 use crate::definition::Definition;
 use crate::emit::Emit;
@@ -136,6 +137,12 @@ impl Core {
         let first = claim.hold.into_iter().chain(self.owed_time()).min();
         let hold = first.map(|time| outlet.delayed(Some(time)).unwrap_or_default());
         Some(Claim { hold, ..claim })
+    }
+
+    /// No result that is still to come has an earlier timestamp.
+    pub(super) fn owed_timestamp_ms(&self) -> Option<i64> {
+        let time = self.owed_time().filter(|_| !self.tally.has_closed_all)?;
+        Some(time.millis().saturating_sub(delay_ms(&self.options.definition)).max(0))
     }
 
     /// The earliest stream time from which a result that is still to come gets its carried time.

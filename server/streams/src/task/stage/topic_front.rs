@@ -17,7 +17,7 @@ use model::{Arrivals, Offset, Timestamp};
 use plugin::{Batch, OutputRow, Row};
 
 use super::Front;
-use super::counts::ListCounts;
+use super::counts::{ListCounts, count_lookups};
 use super::envelope::{put_time, read_offset, read_time};
 use super::outlet::{Passed, Sealer};
 use super::released::{ReleasedRow, Releasing};
@@ -172,6 +172,7 @@ impl TopicFront {
         }
         counts.entered += (end - start) as u64;
         let changes = prepared.changes.partition_point(|it| (it.row as usize) < end);
+        count_lookups(&prepared.changes.make_contiguous()[..changes], &mut outcome.unused);
         prepared.changes.drain(..changes).for_each(|it| counts.note(it));
         let results = prepared.results.partition_point(|it| it.cause < Some(position));
         outcome.results = prepared.results.drain(..results).collect();

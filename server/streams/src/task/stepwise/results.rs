@@ -109,11 +109,13 @@ impl Call<'_> {
         }
     }
 
-    /// The count of stream rows that have no partner, with or without a key.
+    /// The count of stream rows that have no partner, with or without a key. A pipeline passes on a row without one only
+    /// if that is no mistake.
     pub(super) fn alone(&mut self, has_key: bool) -> &mut u64 {
-        match has_key {
-            true => &mut self.outcome.unused.unmatched,
-            false => &mut self.outcome.unused.without_key,
+        if has_key || self.core.stage.is_some() {
+            &mut self.outcome.unused.unmatched
+        } else {
+            &mut self.outcome.unused.without_key
         }
     }
 

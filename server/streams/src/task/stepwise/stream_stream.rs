@@ -81,7 +81,7 @@ impl Pattern for StreamStream {
         let Some(key) = event.key.filter(|_| now < closes_at) else {
             match (is_preserved, event.key) {
                 (true, None) => {
-                    call.outcome.unused.without_key += 1;
+                    *call.alone(false) += 1;
                     call.join(pair(None));
                 }
                 (true, Some(_)) => {
