@@ -104,6 +104,13 @@ pub enum Action {
     Map(Template),
     Set(Vec<(String, Template)>),
     Remove(Vec<String>),
+    /// A `filter` that drops all tombstones.
+    FilterWithoutTombstones(String),
+    /// A `set` or a `remove` with a nested field.
+    SetPaths(Vec<(FieldPath, Template)>),
+    RemovePaths(Vec<FieldPath>),
+    /// Sets each header, or removes it if its value is null.
+    Headers(Vec<(String, Template)>),
     Key(Template),
     Explode {
         items: String,
@@ -135,6 +142,9 @@ pub enum Action {
     /// Added on each side of a join. It sets the key if it has an expression, and rejects records without one.
     PrepareJoin(Option<Template>),
 }
+
+/// The names that lead to a field of the value, from the top level down.
+pub type FieldPath = Vec<String>;
 
 /// An expression, or a list or an object of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -240,10 +250,11 @@ impl Action {
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
-            Action::Filter(_) => "filter",
+            Action::Filter(_) | Action::FilterWithoutTombstones(_) => "filter",
             Action::Map(_) => "map",
-            Action::Set(_) => "set",
-            Action::Remove(_) => "remove",
+            Action::Set(_) | Action::SetPaths(_) => "set",
+            Action::Remove(_) | Action::RemovePaths(_) => "remove",
+            Action::Headers(_) => "headers",
             Action::Key(_) => "key",
             Action::Explode { .. } => "explode",
             Action::Route(_) => "route",
@@ -297,6 +308,8 @@ pub struct Stepped {
     /// The event time of each row, or `None` where the expression has failed, which is also a rejection. Empty if all rows keep
     /// their timestamps. A tombstone has its timestamp here.
     pub times: Vec<Option<Timestamp>>,
+    /// The rows whose time was a number that only its 10 digits show to be seconds, in ascending order.
+    pub rows_in_seconds: Vec<u32>,
     pub rejections: Vec<Rejection>,
     /// In ascending order of rows. A rejected row has only its rejection.
     pub changes: Vec<CountChange>,

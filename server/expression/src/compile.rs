@@ -1,5 +1,6 @@
 //! Turns the source of an expression into a [`Node`]: resolves its names, checks its limits and calculates its constant parts.
 
+mod binding;
 mod calls;
 mod syntax;
 
@@ -14,7 +15,7 @@ use crate::budget::Budget;
 use crate::encode::write_string;
 use crate::error::{CompileError, quoted};
 use crate::evaluate::evaluate;
-use crate::node::{Access, Loop, Node, Operation, Operator};
+use crate::node::{Access, Node, Operation, Operator};
 use crate::number::{Arithmetic, Number};
 use crate::record::{Payload, Record, VARIABLES, Variable, WINDOW_FIELDS};
 use crate::value::Value;
@@ -324,12 +325,7 @@ impl Compiler<'_> {
         self.locals.push(expanded.iter_var.clone());
         operands.extend(self.nodes(body, depth)?);
         self.locals.pop();
-        let name = match kind {
-            Loop::All => "all",
-            Loop::Exists => "exists",
-            Loop::ExistsOne => "exists_one",
-            Loop::Collect => "map",
-        };
+        let name = kind.name();
         let (range, variable) = (operands[0].operand_text(), &expanded.iter_var);
         let text = format!("{range}.{name}({variable}, {})", listed(&operands[1..]));
         Ok(Node::new(Operation::Loop(kind), operands, text))

@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::budget::Budget;
-use crate::error::Error;
+use crate::error::{Error, quoted};
 use crate::json::Json;
 use crate::number::Kind;
 use crate::time;
@@ -28,8 +28,49 @@ pub(crate) enum Style {
     Identity,
 }
 
-/// The name of a field, and its new value or `None` to remove it.
-pub(crate) type Edit<'a> = (&'a str, Option<&'a Value<'a>>);
+/// What happens to one field of an object.
+pub(crate) struct Edit<'a> {
+    pub name: &'a str,
+    pub change: Change<'a>,
+}
+
+pub(crate) enum Change<'a> {
+    Set(&'a Value<'a>),
+    Remove,
+    /// The field is an object, and some of its own fields change.
+    Within(Vec<Edit<'a>>),
+}
+
+impl<'a> Edit<'a> {
+    /// Adds the change of a nested field to the edits of an object. Of two paths that overlap, the first counts.
+    pub(crate) fn insert(edits: &mut Vec<Edit<'a>>, path: &'a [String], change: Change<'a>) {
+        let Some((name, rest)) = path.split_first() else {
+            return;
+        };
+        let known = edits.iter().position(|edit| edit.name == name);
+        if known.is_none() && rest.is_empty() {
+            edits.push(Edit { name, change });
+            return;
+        }
+
+        let at = known.unwrap_or_else(|| {
+            let change = Change::Within(Vec::new());
+            edits.push(Edit { name, change });
+            edits.len() - 1
+        });
+        if let Change::Within(inner) = &mut edits[at].change {
+            Edit::insert(inner, rest, change);
+        }
+    }
+
+    fn adds(&self) -> bool {
+        match &self.change {
+            Change::Set(_) => true,
+            Change::Remove => false,
+            Change::Within(inner) => inner.iter().any(Edit::adds),
+        }
+    }
+}
 
 pub(crate) struct Writer<'a> {
     pub style: Style,
@@ -60,34 +101,72 @@ impl Writer<'_> {
     }
 
     /// Writes an object with some fields changed. The others keep their order and their text, and new ones come last.
-    pub(crate) fn edited(&mut self, object: Json<'_>, edits: &[Edit<'_>]) -> Result<(), Error> {
-        let (mut is_done, mut is_first) = (vec![false; edits.len()], true);
+    /// Without an object, it writes only the new ones. It recurses once for each part of a path.
+    pub(crate) fn edited(&mut self, object: Option<Json<'_>>, edits: &[Edit<'_>]) -> Result<(), Error> {
+        let mut is_done = vec![false; edits.len()];
+        let mut is_first = true;
         self.raw(b"{")?;
-        for field in object.children() {
-            self.budget.charge(edits.len() + field.raw_name().len())?;
-            let name = field.name();
-            match edits.iter().position(|edit| name == edit.0) {
-                Some(at) => {
-                    if let (Some(value), false) = (edits[at].1, std::mem::replace(&mut is_done[at], true)) {
-                        self.comma(&mut is_first);
-                        self.field(&name, value, 0)?;
-                    }
-                }
-                None => {
+
+        if let Some(object) = object {
+            for field in object.children() {
+                self.budget.charge(edits.len() + field.raw_name().len())?;
+                let name = field.name();
+                let Some(at) = edits.iter().position(|edit| name == edit.name) else {
                     self.comma(&mut is_first);
                     self.out.extend_from_slice(field.raw_name());
                     self.out.push(b':');
                     self.raw(field.raw())?;
+                    continue;
+                };
+                if !std::mem::replace(&mut is_done[at], true) {
+                    self.edited_field(Some(object), &edits[at], &mut is_first)?;
                 }
             }
         }
-        for (&(name, value), is_done) in edits.iter().zip(is_done) {
-            if let (Some(value), false) = (value, is_done) {
-                self.comma(&mut is_first);
-                self.field(name, value, 0)?;
+
+        for (edit, is_done) in edits.iter().zip(is_done) {
+            if !is_done {
+                self.edited_field(None, edit, &mut is_first)?;
             }
         }
         self.raw(b"}")
+    }
+
+    /// `parent` is the object that has the field so far.
+    #[inline]
+    fn edited_field(&mut self, parent: Option<Json<'_>>, edit: &Edit<'_>, is_first: &mut bool) -> Result<(), Error> {
+        let inner = match &edit.change {
+            Change::Remove => return Ok(()),
+            Change::Set(value) => {
+                self.comma(is_first);
+                return self.field(edit.name, value, 0);
+            }
+            Change::Within(inner) => inner,
+        };
+        let old = match parent {
+            Some(parent) => parent.field(edit.name, self.budget)?,
+            None => None,
+        };
+        let adds = inner.iter().any(Edit::adds);
+        if old.is_none() && !adds {
+            return Ok(());
+        }
+
+        self.comma(is_first);
+        self.string(edit.name)?;
+        self.out.push(b':');
+        let Some(old) = old else {
+            return self.edited(None, inner);
+        };
+        match Value::of_json(old)? {
+            Value::Json(object) if object.is_object() => self.edited(Some(object), inner),
+            Value::Null if adds => self.edited(None, inner),
+            // The items of a list may have the field, which would stay without a sign.
+            other if adds || other.type_name() == "list" => {
+                Err(other.mismatch(&format!("the field {}", quoted(edit.name)), "a JSON object"))
+            }
+            _ => self.raw(old.raw()),
+        }
     }
 
     fn collection(&mut self, value: &Value<'_>, depth: usize) -> Result<(), Error> {

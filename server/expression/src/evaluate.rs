@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use crate::budget::{Budget, ITERATION_COST, VALUE_COST, too_costly};
 use crate::encode::plain_text;
 use crate::error::{Cause, Error, quoted};
-use crate::functions::{ARGUMENTS_MAX, Call, Run};
+use crate::functions::{ARGUMENTS_MAX, Call, sorted};
 use crate::json::Json;
 use crate::node::{Access, Loop, Node, Operation, Operator};
 use crate::number::Arithmetic;
@@ -36,7 +36,8 @@ struct Evaluator<'a, 'b> {
     record: &'b Record<'a>,
     aggregates: &'a [Value<'a>],
     budget: &'b Budget,
-    locals: Vec<Value<'a>>,
+    /// The error of a bound value counts only if the variable is read.
+    locals: Vec<Result<Value<'a>, Error>>,
 }
 
 impl<'a> Evaluator<'a, '_> {
@@ -56,7 +57,7 @@ impl<'a> Evaluator<'a, '_> {
         let value = match &node.operation {
             Operation::Constant(value) => Ok(value.borrowed()),
             Operation::Variable(variable) => self.record.read(*variable, self.budget),
-            Operation::Local(at) => Ok(self.locals[*at].clone()),
+            Operation::Local(at) => self.locals[*at].clone(),
             Operation::Aggregate(at) => Ok(self.aggregate(*at)),
             Operation::Fail(error) => Err(error.clone()),
             Operation::Field(name, access) => self.field(&operands[0], name, *access),
@@ -69,8 +70,12 @@ impl<'a> Evaluator<'a, '_> {
             Operation::Binary(operator) => self.binary(*operator, operands),
             Operation::List(are_optional) => self.list(operands, are_optional),
             Operation::Map(are_optional) => self.map(operands, are_optional),
+            Operation::Loop(Loop::Transform) => self.transform(&operands[0], &operands[1..]),
+            Operation::Loop(Loop::Sort) => self.sort(&operands[0], &operands[1..]),
             Operation::Loop(kind) => self.repeat(*kind, &operands[0], &operands[1..]),
-            Operation::Call { name, run, pattern } => self.call(name, *run, pattern.as_ref(), operands),
+            Operation::Bind => self.bind(&operands[0], &operands[1]),
+            Operation::Call { name, run, pattern } => self.call(name, pattern.as_ref(), operands, |call, _| run(call)),
+            Operation::Select { name, select } => self.call(name, None, operands, select),
         }?;
         self.budget.charge(value.cost())?;
         Ok(value)
@@ -251,21 +256,67 @@ impl<'a> Evaluator<'a, '_> {
         for item in items {
             self.budget.charge(ITERATION_COST)?;
             self.locals.truncate(outer);
-            self.locals.push(item);
+            self.locals.push(Ok(item));
             match kind {
                 Loop::All | Loop::Exists => match self.condition(&body[0]) {
                     Ok(truth) if truth == deciding => return Ok(Value::Bool(deciding)),
                     outcome => undecided = undecided.and(outcome),
                 },
                 Loop::ExistsOne => matches += usize::from(self.condition(&body[0])?),
-                Loop::Collect => collected.extend(self.kept_item(body)?),
+                Loop::Collect | Loop::Transform | Loop::Sort => collected.extend(self.kept_item(body)?),
             }
         }
         match kind {
             Loop::All | Loop::Exists => undecided.map(Value::Bool),
             Loop::ExistsOne => Ok(Value::Bool(matches == 1)),
-            Loop::Collect => Ok(Value::list(collected)),
+            Loop::Collect | Loop::Transform | Loop::Sort => Ok(Value::list(collected)),
         }
+    }
+
+    fn transform(&mut self, over: &'a Node, body: &'a [Node]) -> Result<Value<'a>, Error> {
+        let range = self.value(over)?;
+        let pairs: Vec<Entry<'a>> = match (range.items(self.budget)?, range.entries(self.budget)?) {
+            (Some(list), _) => (0..).map(Value::int).zip(list.items.iter().cloned()).collect(),
+            (_, Some(map)) => map.items.clone(),
+            _ => return Err(range.mismatch(&quoted(&over.text), "a list or a map")),
+        };
+
+        let mut collected = Vec::with_capacity(pairs.len());
+        for (index, item) in pairs {
+            self.budget.charge(ITERATION_COST)?;
+            collected.extend(self.with_locals([Ok(index), Ok(item)], |inner| inner.kept_item(body))?);
+        }
+        Ok(Value::list(collected))
+    }
+
+    fn sort(&mut self, over: &'a Node, body: &'a [Node]) -> Result<Value<'a>, Error> {
+        let range = self.value(over)?;
+        let list = range.items(self.budget)?;
+        let list = list.ok_or_else(|| range.mismatch(&quoted(&over.text), "a list"))?;
+
+        let mut keys = Vec::with_capacity(list.items.len());
+        for item in &list.items {
+            self.budget.charge(ITERATION_COST)?;
+            keys.push(self.with_locals([Ok(item.clone())], |inner| inner.value(&body[0]))?);
+        }
+        sorted(&list.items, &keys, self.budget)
+    }
+
+    fn bind(&mut self, value: &'a Node, body: &'a Node) -> Result<Value<'a>, Error> {
+        let bound = self.value(value);
+        self.with_locals([bound], |inner| inner.value(body))
+    }
+
+    fn with_locals<T>(
+        &mut self,
+        locals: impl IntoIterator<Item = Result<Value<'a>, Error>>,
+        work: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let outer = self.locals.len();
+        self.locals.extend(locals);
+        let result = work(self);
+        self.locals.truncate(outer);
+        result
     }
 
     fn kept_item(&mut self, body: &'a [Node]) -> Result<Option<Value<'a>>, Error> {
@@ -276,9 +327,9 @@ impl<'a> Evaluator<'a, '_> {
     fn call(
         &mut self,
         name: &str,
-        run: Run,
         pattern: Option<&regex::Regex>,
         operands: &'a [Node],
+        run: impl FnOnce(&Call<'_>, &[Value<'a>]) -> Result<Value<'a>, Error>,
     ) -> Result<Value<'a>, Error> {
         let mut values: [Value<'a>; ARGUMENTS_MAX] = std::array::from_fn(|_| Value::Null);
         for (value, operand) in values.iter_mut().zip(operands) {
@@ -290,7 +341,7 @@ impl<'a> Evaluator<'a, '_> {
             pattern,
             budget: self.budget,
         };
-        run(&call).map_err(|error| name_null(error, operands, &values))
+        run(&call, &values[..operands.len()]).map_err(|error| name_null(error, operands, &values))
     }
 }
 

@@ -5,17 +5,15 @@ mod tests;
 
 use std::borrow::Cow;
 
-use model::Timestamp;
-
 use crate::budget::Budget;
 use crate::compile::{Place, Scope, compile};
-use crate::encode::{Edit, Style, Writer, check_size, json_of, plain_text};
+use crate::encode::{Change, Edit, Style, Writer, check_size, json_of, plain_text};
 use crate::error::{CompileError, Error};
 use crate::evaluate::evaluate;
 use crate::node::{Node, Uses};
 use crate::record::{Payload, Record};
-use crate::time;
-use crate::value::Value;
+use crate::time::{self, EventTime};
+use crate::value::{Value, deeper};
 
 /// An error of its methods names the expression and the cause.
 #[derive(Clone, Debug)]
@@ -70,14 +68,14 @@ impl Expression {
         })
     }
 
-    /// The result as an event time: a timestamp, RFC 3339 text or milliseconds. `other_forms` reads texts in other forms, and
+    /// The result as an event time: a timestamp, RFC 3339 text or a Unix time. `other_forms` reads texts in other forms, and
     /// returns milliseconds.
     pub fn time(
         &self,
         record: &Record<'_>,
         budget: &Budget,
         other_forms: fn(&str) -> Option<i64>,
-    ) -> Result<Timestamp, Error> {
+    ) -> Result<EventTime, Error> {
         self.with_result(record, budget, |value| time::event_time(&value, other_forms))
     }
 
@@ -168,18 +166,47 @@ impl Payload<'_> {
     /// This JSON object with some fields set, or removed if they have no value. The others keep their order and their text, and
     /// new ones come last.
     pub fn edited(&self, edits: &[(&str, Option<Computed<'_>>)], budget: &Budget) -> Result<Vec<u8>, Error> {
+        let added_bytes = edits
+            .iter()
+            .map(|(name, item)| name.len() + cost_of(item.as_ref()))
+            .sum();
+        let edits = edits.iter().map(|(name, item)| Edit {
+            name,
+            change: change_to(item.as_ref()),
+        });
+        self.with_edits(&edits.collect::<Vec<_>>(), added_bytes, budget)
+    }
+
+    /// Like [`Payload::edited`], for the paths of nested fields. Setting a field creates its missing parents.
+    pub fn edited_at(&self, edits: &[(&[String], Option<Computed<'_>>)], budget: &Budget) -> Result<Vec<u8>, Error> {
+        let mut tree = Vec::new();
+        for (path, item) in edits {
+            deeper(path.len())?;
+            budget.charge(edits.len() + path.len())?;
+            Edit::insert(&mut tree, path, change_to(item.as_ref()));
+        }
+
+        let added_bytes = edits.iter().map(|(_, item)| cost_of(item.as_ref())).sum();
+        self.with_edits(&tree, added_bytes, budget)
+    }
+
+    fn with_edits(&self, edits: &[Edit<'_>], added_bytes: usize, budget: &Budget) -> Result<Vec<u8>, Error> {
         let object = match self.parsed()? {
             Value::Json(json) if json.is_object() => json,
             other => return Err(other.mismatch("the value", "a JSON object")),
         };
-        let edits = edits.iter().map(|(name, item)| (*name, item.as_ref().map(|it| &it.0)));
-        let edits: Vec<Edit<'_>> = edits.collect();
-        let added = edits
-            .iter()
-            .map(|(name, item)| name.len() + item.map_or(0, Value::cost));
-        let mut edited = Vec::with_capacity(object.raw().len() + added.sum::<usize>());
+
+        let mut edited = Vec::with_capacity(object.raw().len() + added_bytes);
         let (style, out) = (Style::Original, &mut edited);
-        Writer { style, budget, out }.edited(object, &edits)?;
+        Writer { style, budget, out }.edited(Some(object), edits)?;
         Ok(edited)
     }
+}
+
+fn change_to<'a>(item: Option<&'a Computed<'a>>) -> Change<'a> {
+    item.map_or(Change::Remove, |item| Change::Set(&item.0))
+}
+
+fn cost_of(item: Option<&Computed<'_>>) -> usize {
+    item.map_or(0, |item| item.0.cost())
 }

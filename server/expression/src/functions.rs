@@ -4,7 +4,12 @@
 
 mod calendar;
 mod convert;
+mod format;
+mod lists;
+mod math;
 mod text;
+
+use std::cmp::Ordering;
 
 use regex::Regex;
 
@@ -14,9 +19,14 @@ use crate::number::{Number, Rounding};
 use crate::time::{HOUR, MILLISECOND, MINUTE, SECOND};
 use crate::value::Value;
 
+pub(crate) use format::check_pattern;
+pub(crate) use lists::sorted;
+
 pub(crate) const ARGUMENTS_MAX: usize = 4;
 
 pub(crate) type Run = fn(&Call<'_>) -> Outcome;
+/// It gets the arguments a second time, so that its result can borrow what they borrow.
+pub(crate) type Select = for<'a> fn(&Call<'_>, &[Value<'a>]) -> Result<Value<'a>, Error>;
 type Outcome = Result<Value<'static>, Error>;
 
 pub(crate) struct Function {
@@ -29,6 +39,8 @@ pub(crate) struct Function {
 #[derive(Clone, Copy)]
 pub(crate) enum Body {
     Computes(Run),
+    /// Its result is made of parts of its arguments.
+    Selects(Select),
     /// The others return an argument as it is, so the evaluator runs them itself.
     Identity,
     OrElse,
@@ -41,6 +53,15 @@ const fn function(name: &'static str, arguments_min: usize, arguments_max: usize
         arguments_min,
         arguments_max,
         body: Body::Computes(run),
+    }
+}
+
+const fn selecting(name: &'static str, arguments_min: usize, arguments_max: usize, select: Select) -> Function {
+    Function {
+        name,
+        arguments_min,
+        arguments_max,
+        body: Body::Selects(select),
     }
 }
 
@@ -95,6 +116,35 @@ static FUNCTIONS: &[Function] = &[
     function("math.floor", 1, 2, |call| convert::round(call, Rounding::Down)),
     function("math.ceil", 1, 2, |call| convert::round(call, Rounding::Up)),
     function("math.abs", 1, 1, convert::absolute),
+    selecting("math.greatest", 1, 1, |call, arguments| {
+        lists::extreme_argument(call, arguments, Ordering::Greater)
+    }),
+    selecting("math.least", 1, 1, |call, arguments| {
+        lists::extreme_argument(call, arguments, Ordering::Less)
+    }),
+    function("math.isNaN", 1, 1, |call| math::is_one_of(call, &["NaN"])),
+    function("math.isInf", 1, 1, |call| {
+        math::is_one_of(call, &["Infinity", "-Infinity"])
+    }),
+    function("math.sqrt", 1, 1, |call| math::of_float(call, libm::sqrt)),
+    function("math.pow", 2, 2, math::power),
+    function("math.log", 1, 1, |call| math::of_float(call, libm::log)),
+    function("math.sin", 1, 1, |call| math::of_float(call, libm::sin)),
+    function("math.cos", 1, 1, |call| math::of_float(call, libm::cos)),
+    function("math.atan2", 2, 2, math::atan2),
+    function("decimal", 2, 2, math::decimal),
+    function("format", 2, 2, format::format),
+    function("sum", 1, 1, lists::sum),
+    selecting("min", 1, 1, |call, arguments| {
+        lists::extreme(call, arguments, Ordering::Less)
+    }),
+    selecting("max", 1, 1, |call, arguments| {
+        lists::extreme(call, arguments, Ordering::Greater)
+    }),
+    selecting("slice", 2, 3, lists::slice),
+    selecting("reverse", 1, 1, lists::reverse),
+    selecting("distinct", 1, 1, lists::distinct),
+    selecting("with", 2, 2, lists::with),
     function("json.encode", 1, 1, convert::encode_json),
     function("json.decode", 1, 1, convert::decode_json),
     function("base64.encode", 1, 1, convert::encode_base64),
@@ -152,6 +202,11 @@ impl Function {
     /// Whether the second argument is a regular expression.
     pub(crate) fn takes_pattern(&self) -> bool {
         self.name == "matches" || self.name.starts_with("regex.")
+    }
+
+    /// Whether several arguments stand for one list.
+    pub(crate) fn gathers_arguments(&self) -> bool {
+        matches!(self.name, "math.greatest" | "math.least")
     }
 
     pub(crate) fn returns_integer(&self) -> bool {

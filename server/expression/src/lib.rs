@@ -28,4 +28,4 @@ pub use expression::{Computed, Expression};
 pub use filter::{Filter, FilterError, Subject};
 pub use node::{Uses, ValuePath};
 pub use record::{Header, Payload, Record};
-pub use time::zone;
+pub use time::{EventTime, zone};

@@ -3,7 +3,7 @@
 use regex::Regex;
 
 use crate::error::Error;
-use crate::functions::Run;
+use crate::functions::{Run, Select};
 use crate::number::Arithmetic;
 use crate::record::Variable;
 use crate::value::Value;
@@ -35,7 +35,7 @@ pub(crate) struct Node {
 pub(crate) enum Operation {
     Constant(Value<'static>),
     Variable(Variable),
-    /// The variable of a loop, counted from the outermost one.
+    /// The variable of a loop or of `cel.bind`, counted from the outermost one.
     Local(usize),
     /// The result of a call of an aggregate function.
     Aggregate(usize),
@@ -62,6 +62,12 @@ pub(crate) enum Operation {
         run: Run,
         pattern: Option<Regex>,
     },
+    Select {
+        name: &'static str,
+        select: Select,
+    },
+    /// The operands are the value of a new variable, and the expression that uses it.
+    Bind,
 }
 
 /// What happens if a field or an item is missing.
@@ -92,6 +98,23 @@ pub(crate) enum Loop {
     ExistsOne,
     /// `map` and `filter`: a condition if there is one, and then the new item.
     Collect,
+    /// The same with two variables: the index or the key, and the item.
+    Transform,
+    /// The expression gives the key by which the items are sorted.
+    Sort,
+}
+
+impl Loop {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Loop::All => "all",
+            Loop::Exists => "exists",
+            Loop::ExistsOne => "exists_one",
+            Loop::Collect => "map",
+            Loop::Transform => "transformList",
+            Loop::Sort => "sortBy",
+        }
+    }
 }
 
 impl Node {

@@ -322,12 +322,16 @@ impl Number {
             Arithmetic::Divide | Arithmetic::DivideIntegers => (left / right, self.digits == 0),
             Arithmetic::Remainder => return None,
         };
-        // The texts for infinity and NaN are not numbers.
-        let number = Number::parse(format!("{result:e}").as_bytes())?;
-        (may_be_zero || number.digits != 0).then(|| Number::new(number.digits, number.exponent, Kind::Float))
+        Number::of_float(result).filter(|number| may_be_zero || number.digits != 0)
     }
 
-    fn float(self) -> f64 {
+    /// `None` for infinity and NaN, whose texts are not numbers.
+    pub(crate) fn of_float(float: f64) -> Option<Number> {
+        let number = Number::parse(format!("{float:e}").as_bytes())?;
+        Some(Number::new(number.digits, number.exponent, Kind::Float))
+    }
+
+    pub(crate) fn float(self) -> f64 {
         match self.exponent {
             0 => self.digits as f64,
             exponent => format!("{}e{exponent}", self.digits).parse().unwrap_or(f64::NAN),

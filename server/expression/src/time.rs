@@ -18,6 +18,8 @@ pub(crate) const HOUR: i128 = 60 * MINUTE;
 /// The years 1 to 9999.
 const TIMESTAMPS: Range<i128> = -62_135_596_800 * SECOND..253_402_300_800 * SECOND;
 const DURATION_MAX: i128 = TIMESTAMPS.end - TIMESTAMPS.start;
+/// The digits of a Unix time in seconds, from 2001 to 2286.
+const SECONDS_DIGITS: i32 = 10;
 /// Each unit, and how many more digits a time has in nanoseconds.
 const UNITS: [(&str, i32); 4] = [("s", 9), ("ms", 6), ("us", 3), ("ns", 0)];
 
@@ -143,25 +145,40 @@ pub(crate) fn local(nanos: i128, zone: &TimeZone) -> i128 {
     nanos + i128::from(zone.to_offset(instant).seconds()) * SECOND
 }
 
+/// The result of the expression for a record's time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EventTime {
+    pub time: Timestamp,
+    /// Whether it was a number that only its 10 digits show to be seconds.
+    pub is_read_as_seconds: bool,
+}
+
 /// Reads an event time. `other_forms` gives the milliseconds of texts that are not RFC 3339.
-pub(crate) fn event_time(value: &Value<'_>, other_forms: fn(&str) -> Option<i64>) -> Result<Timestamp, Error> {
-    let time_ms = match value {
-        Value::Timestamp(nanos) => millis(*nanos),
-        Value::Number(number, _) => plausible_millis(*number)?,
+pub(crate) fn event_time(value: &Value<'_>, other_forms: fn(&str) -> Option<i64>) -> Result<EventTime, Error> {
+    let number = match value {
+        Value::Number(number, _) => Some(*number),
         // A text with fewer digits is more likely a date than a time in January 1970.
-        Value::Text(text) => match Number::parse(text.as_bytes()).filter(|it| it.order() >= 10) {
-            Some(number) => plausible_millis(number)?,
-            None => {
-                let parsed = parse_timestamp(text).map(millis).or_else(|| other_forms(text));
-                parsed.ok_or_else(|| not_a_time(text))?
-            }
-        },
-        other => return Err(other.mismatch("the result", "a timestamp, RFC 3339 text or milliseconds")),
+        Value::Text(text) => Number::parse(text.as_bytes()).filter(|number| number.order() >= SECONDS_DIGITS),
+        _ => None,
     };
-    match time_ms {
-        0.. => Ok(Timestamp::from_millis(time_ms)),
-        _ => Err(Error::new("the time is before 1970")),
+
+    let time_ms = match (number, value) {
+        (Some(number), _) => unix_millis(number)?,
+        (_, Value::Timestamp(nanos)) => millis(*nanos),
+        (_, Value::Text(text)) => {
+            let parsed = parse_timestamp(text).map(millis).or_else(|| other_forms(text));
+            parsed.ok_or_else(|| not_a_time(text))?
+        }
+        (_, other) => return Err(other.mismatch("the result", "a timestamp, RFC 3339 text or a Unix time")),
+    };
+    if time_ms < 0 {
+        return Err(Error::new("the time is before 1970"));
     }
+
+    Ok(EventTime {
+        time: Timestamp::from_millis(time_ms),
+        is_read_as_seconds: number.is_some_and(|number| number.order() == SECONDS_DIGITS),
+    })
 }
 
 pub(crate) fn not_a_time(text: &str) -> Error {
@@ -171,18 +188,21 @@ pub(crate) fn not_a_time(text: &str) -> Error {
     ))
 }
 
-/// Refuses the numbers that are a time of this century in another unit, and none in milliseconds.
-fn plausible_millis(number: Number) -> Result<i64, Error> {
-    let whole = number.rounded(0, Rounding::Down).integer();
-    let (name, unit) = match (whole, number.order()) {
+/// As for a processor, 10 digits are seconds, 16 are microseconds and 19 are nanoseconds. Other numbers are milliseconds.
+fn unix_millis(number: Number) -> Result<i64, Error> {
+    let places = match number.order() {
         _ if number.digits < 0 => return Ok(-1),
-        (_, 10) => ("seconds", "s"),
-        (Some(time_ms @ ..=rfc3339::MILLIS_MAX), _) => return Ok(time_ms),
-        (_, ..=17) => ("microseconds", "us"),
-        _ => ("nanoseconds", "ns"),
+        SECONDS_DIGITS => 3,
+        16 => -3,
+        19 => -6,
+        _ => 0,
     };
-    Err(Error::new(format!(
-        "{} looks like {name}, but a number must be milliseconds since 1970; write timestamp(NUMBER, \"{unit}\")",
-        number.text()
-    )))
+
+    let whole = number.shifted(places).rounded(0, Rounding::Down).integer();
+    whole.filter(|time_ms| *time_ms <= rfc3339::MILLIS_MAX).ok_or_else(|| {
+        Error::new(format!(
+            "{} is too large for milliseconds since 1970; name its unit, as in timestamp(NUMBER, \"ns\")",
+            number.text()
+        ))
+    })
 }

@@ -128,6 +128,11 @@ impl<'a> Value<'a> {
         matches!(self, Value::Null)
     }
 
+    /// Whether it is the text that stands for a float which JSON has no number for.
+    pub(crate) fn is_non_finite(&self) -> bool {
+        matches!(self, Value::Text(text) if matches!(&**text, "NaN" | "Infinity" | "-Infinity"))
+    }
+
     #[inline]
     pub(crate) fn cost(&self) -> usize {
         VALUE_COST

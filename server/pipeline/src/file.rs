@@ -5,6 +5,7 @@
 
 pub(crate) mod chain;
 mod document;
+mod edits;
 pub(crate) mod error;
 mod expressions;
 pub mod fields;

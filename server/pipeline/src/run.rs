@@ -5,6 +5,7 @@
 mod aggregate;
 mod chain;
 mod dedupe;
+mod edits;
 mod join;
 mod module;
 mod plain_keys;

@@ -3,17 +3,19 @@
 use cel::common::ast::{CallExpr, Expr};
 use regex::{Regex, RegexBuilder};
 
+use super::binding::BINDING_MACROS;
 use super::syntax::{Role, ascii_classes};
 use super::{Compiled, Compiler, Place, Scope, listed, nearest};
 use crate::aggregation::{AGGREGATE_FUNCTIONS, AggregateCall};
 use crate::error::{CompileError, Error, quoted};
 use crate::functions::{self, Body, Call, Function};
 use crate::node::{Node, Operation};
+use crate::record::Variable;
 use crate::value::Value;
 
 const PATTERNS_MAX: usize = 8;
 const PATTERN_BYTES_MAX: usize = 1 << 20;
-const NAMESPACES: [&str; 5] = ["base64", "json", "math", "optional", "regex"];
+const NAMESPACES: [&str; 6] = ["base64", "cel", "json", "math", "optional", "regex"];
 /// The parser expands these if their arguments fit.
 const MACROS: [&str; 6] = ["has", "all", "exists", "exists_one", "map", "filter"];
 
@@ -31,11 +33,35 @@ impl Compiler<'_> {
         if target.is_none() && AGGREGATE_FUNCTIONS.contains(&name.as_str()) {
             return self.aggregate(&name, call, depth);
         }
+        if let Some(compiled) = self.binding(&name, &operands, &call.args, depth) {
+            return compiled;
+        }
+
         let function = functions::find(&name).ok_or_else(|| self.unknown_function(&name))?;
         let at = self.at;
         operands.extend(self.nodes(&call.args, depth)?);
         self.at = at;
+
+        let operands = self.adapted(function, operands)?;
         self.checked_call(function, operands)
+    }
+
+    /// Converts the arguments that a function takes in more than one form.
+    fn adapted(&mut self, function: &Function, mut operands: Vec<Node>) -> Result<Vec<Node>, CompileError> {
+        if function.gathers_arguments() && operands.len() > 1 {
+            let text = format!("[{}]", listed(&operands));
+            let list = Node::new(Operation::List(vec![false; operands.len()]), operands, text);
+            return Ok(vec![self.fold(list)?]);
+        }
+
+        // These variables are texts whenever their bytes happen to be UTF-8.
+        let is_raw = |node: &Node| matches!(node.operation, Operation::Variable(Variable::Key | Variable::ValueText));
+        if function.name == "decimal" && operands.first().is_some_and(is_raw) {
+            let bytes = functions::find("bytes").expect("the table has this function");
+            let converted = self.checked_call(bytes, vec![operands.remove(0)])?;
+            operands.insert(0, converted);
+        }
+        Ok(operands)
     }
 
     fn checked_call(&mut self, function: &Function, mut operands: Vec<Node>) -> Compiled {
@@ -59,6 +85,7 @@ impl Compiler<'_> {
         }
         let operation = match function.body {
             Body::Computes(run) => Operation::Call { name, run, pattern },
+            Body::Selects(select) => Operation::Select { name, select },
             Body::Identity => return Ok(operands.remove(0)),
             Body::OrElse => Operation::OrElse,
             Body::Require => Operation::Require,
@@ -83,6 +110,14 @@ impl Compiler<'_> {
                 operands.len()
             )));
         }
+        if let ("format", Some(Value::Text(pattern))) = (name, operands.first().and_then(Node::constant)) {
+            let value_count = match &operands[1].operation {
+                Operation::List(are_optional) if !are_optional.contains(&true) => Some(are_optional.len()),
+                _ => None,
+            };
+            return functions::check_pattern(pattern, value_count);
+        }
+
         let settings = operands.iter().skip(1).map(|it| it.constant().cloned());
         let arguments: Option<Vec<Value<'_>>> = [Some(Value::Timestamp(0))].into_iter().chain(settings).collect();
         let (Some(run), Some(arguments)) = (function.trial(), arguments) else {
@@ -136,10 +171,14 @@ impl Compiler<'_> {
         let records: Scope = match field {
             Place::Field { records, .. } => records,
             Place::Argument(_) => {
-                return Err(self.error(format!("`{name}` cannot be inside another aggregate function")));
+                let hint = list_hint(name);
+                return Err(self.error(format!("`{name}` cannot be inside another aggregate function{hint}")));
             }
             Place::Search | Place::Step(_) => {
-                return Err(self.error(format!("`{name}` can be used only in the `fields` of an aggregate")));
+                let hint = list_hint(name);
+                return Err(self.error(format!(
+                    "`{name}` can be used only in the `fields` of an aggregate{hint}"
+                )));
             }
         };
         // The arguments are evaluated for each record, outside any loop of the field.
@@ -172,11 +211,20 @@ impl Compiler<'_> {
         }
         let is_field = matches!(self.place, Place::Field { .. });
         let aggregates = AGGREGATE_FUNCTIONS.into_iter().filter(|_| is_field);
-        let known: Vec<&str> = aggregates.chain(functions::names()).chain(MACROS).collect();
+        let macros = MACROS.into_iter().chain(BINDING_MACROS.map(|(name, _)| name));
+        let known: Vec<&str> = aggregates.chain(functions::names()).chain(macros).collect();
         let hint = match nearest(name, known.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
             None => format!("the functions are {}", known.join(", ")),
         };
         self.error(format!("unknown function {}; {hint}", quoted(name)))
+    }
+}
+
+/// For an aggregate function that has the name of a function of lists.
+fn list_hint(name: &str) -> String {
+    match functions::find(name) {
+        Some(_) => format!("; for a list, write value.items.{name}()"),
+        None => String::new(),
     }
 }

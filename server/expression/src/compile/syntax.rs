@@ -18,6 +18,11 @@ pub(super) fn parse(source: &str) -> Result<IdedExpr, CompileError> {
         let (line, column) = first.map_or((0, 0), |it| it.pos);
         let lines = source.split_inclusive('\n').take(line.max(1).unsigned_abs() - 1);
         let at = source.floor_char_boundary(lines.map(str::len).sum::<usize>() + column.max(1).unsigned_abs() - 1);
+        if let Some(path) = path_with_spaces(&source[..at], &source[at..]) {
+            let message = format!("if the name of the field has spaces, write {path}");
+            return CompileError { at, message };
+        }
+
         let message = match source[at..].split(' ').next().unwrap_or_default() {
             "and" | "AND" => "write `&&` for `and`",
             "or" | "OR" => "write `||` for `or`",
@@ -35,6 +40,33 @@ pub(super) fn parse(source: &str) -> Result<IdedExpr, CompileError> {
         };
         CompileError { at, message }
     })
+}
+
+/// Makes `value["Store ID"]` of the texts `value.Store ` and `ID > 5`, between which the parser has stopped.
+fn path_with_spaces(before: &str, after: &str) -> Option<String> {
+    const OPERATOR_WORDS: [&str; 7] = ["and", "or", "not", "in", "is", "like", "between"];
+    let is_in_name = |letter: char| letter.is_alphanumeric() || letter == '_';
+
+    let before = before.strip_suffix(' ')?;
+    let path_start = before.trim_end_matches(|letter| is_in_name(letter) || matches!(letter, '.' | '?'));
+    let (parent, first_word) = before[path_start.len()..].rsplit_once('.')?;
+    if !parent.starts_with(char::is_alphabetic) {
+        return None;
+    }
+
+    let words = after
+        .split(|letter| !is_in_name(letter) && letter != ' ')
+        .next()?
+        .split(' ');
+    let is_name = |word: &&str| !word.is_empty() && !OPERATOR_WORDS.contains(&word.to_ascii_lowercase().as_str());
+    let other_words: Vec<&str> = words.take_while(is_name).collect();
+    if other_words.is_empty() {
+        return None;
+    }
+
+    let mark = if first_word.starts_with('?') { "?" } else { "" };
+    let first_word = first_word.trim_start_matches('?');
+    Some(format!("{parent}[{mark}\"{first_word} {}\"]", other_words.join(" ")))
 }
 
 /// The byte offset of the first comment.

@@ -1,6 +1,8 @@
 //! Tests of the language: results, errors and limits.
 
-use model::{Offset, PartitionIndex};
+mod library;
+
+use model::{Offset, PartitionIndex, Timestamp};
 use proptest::prelude::*;
 
 use super::*;
@@ -409,11 +411,11 @@ fn equal_values_give_equal_keys() {
 }
 
 #[test]
-fn event_times_in_another_unit_are_refused() {
+fn the_digits_of_an_event_time_give_its_unit() {
     let expression = compiled("value");
     let time = |value: &str| {
         let other_forms = |text: &str| (text == "noon").then_some(12_i64);
-        with_record(value, |record, budget| expression.time(record, budget, other_forms)).map(Timestamp::millis)
+        with_record(value, |record, budget| expression.time(record, budget, other_forms)).map(|read| read.time.millis())
     };
     for (value, expected) in [
         ("1000", 1_000),
@@ -421,13 +423,15 @@ fn event_times_in_another_unit_are_refused() {
         (r#""1700000000123""#, 1_700_000_000_123),
         (r#""1970-01-01T01:00:01.0019+01:00""#, 1_001),
         ("noon", 12),
+        ("1700000000.5", 1_700_000_000_500),
+        (r#""1700000000""#, 1_700_000_000_000),
+        ("1700000000123456", 1_700_000_000_123),
+        ("1700000000123456789", 1_700_000_000_123),
     ] {
         assert_eq!(time(value), Ok(expected), "{value}");
     }
     for (value, cause) in [
-        ("1700000000.5", "looks like seconds"),
-        ("1700000000123456", "timestamp(NUMBER, \"us\")"),
-        ("1700000000123456789", "looks like nanoseconds"),
+        ("170000000012345678", "name its unit"),
         ("-1", "before 1970"),
         (r#""20260131""#, "not an RFC 3339 time"),
         ("null", "the result is null"),

@@ -100,7 +100,7 @@ impl Reader<'_> {
         Some(members)
     }
 
-    /// Checks the name of a field that a step adds or removes. A path would silently miss the field that it means.
+    /// Checks the name of the field that `as` adds. A path would silently miss the field that it means.
     pub(super) fn check_field(&mut self, at: Position, name: &str, is_quoted: bool) {
         self.check_field_length(at, name);
         if !is_quoted && name.contains('.') {
@@ -112,7 +112,7 @@ impl Reader<'_> {
         }
     }
 
-    fn check_field_length(&mut self, at: Position, name: &str) {
+    pub(super) fn check_field_length(&mut self, at: Position, name: &str) {
         if !(1..=FIELD_BYTES_MAX).contains(&name.len()) {
             self.report(
                 at,

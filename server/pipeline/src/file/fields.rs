@@ -132,13 +132,21 @@ impl Pipeline {
         uses
     }
 
-    /// The top-level fields that the last steps name for every result.
+    /// The fields that the last steps name for every result.
     #[must_use]
     pub fn output_fields(&self) -> Vec<FieldUse> {
         let mut uses = Vec::new();
         for step in self.steps.iter().rev() {
             let (fields, is_whole) = match &step.body {
                 Body::Stateless(Action::Filter(_) | Action::Route(_) | Action::Key(_)) | Body::Dedupe { .. } => {
+                    continue;
+                }
+                Body::Stateless(Action::FilterWithoutTombstones(_) | Action::Headers(_)) => continue,
+                Body::Stateless(Action::SetPaths(fields)) => {
+                    uses.extend(fields.iter().map(|(path, _)| FieldUse {
+                        path: path.iter().map(|name| (name.clone(), true)).collect(),
+                        at: step.at,
+                    }));
                     continue;
                 }
                 Body::Stateless(Action::Set(fields)) => (fields, false),
@@ -160,10 +168,19 @@ impl Pipeline {
 /// Returns the fields that the step adds, or `None` if it replaces the value.
 fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
     match body {
-        Body::Stateless(Action::Filter(condition)) => add_source(condition, read),
+        Body::Stateless(Action::Filter(condition) | Action::FilterWithoutTombstones(condition)) => {
+            add_source(condition, read)
+        }
         Body::Stateless(Action::Route(branches)) => branches.iter().for_each(|it| add_source(&it.when, read)),
         Body::Stateless(Action::Key(template)) | Body::Dedupe { by: template, .. } => add_template(template, read),
-        Body::Stateless(Action::Remove(_)) => {}
+        Body::Stateless(Action::Remove(_) | Action::RemovePaths(_)) => {}
+        Body::Stateless(Action::Headers(headers)) => {
+            headers.iter().for_each(|(_, template)| add_template(template, read));
+        }
+        Body::Stateless(Action::SetPaths(fields)) => {
+            fields.iter().for_each(|(_, template)| add_template(template, read));
+            return Some(fields.iter().filter_map(|(path, _)| path.first()).collect());
+        }
         Body::Stateless(Action::Set(fields)) => {
             fields.iter().for_each(|(_, it)| add_template(it, read));
             return Some(fields.iter().map(|(name, _)| name).collect());

@@ -10,6 +10,7 @@ use expression::Expression;
 use model::TopicName;
 
 use super::chain::{Body, Join, Located, Step};
+use super::edits::tombstone_warning;
 use super::error::FileError;
 use super::{Pipeline, ROUTES_MAX};
 use crate::run::SCOPE;
@@ -83,7 +84,7 @@ fn outdated_rows(steps: &[Step]) -> Vec<FileError> {
         };
         for step in part {
             let cause = match &step.body {
-                Body::Stateless(Action::Filter(_)) => {
+                Body::Stateless(Action::Filter(_) | Action::FilterWithoutTombstones(_)) => {
                     "a row that no longer passes would keep its earlier value; delete it with `map: \"CONDITION ? value : null\"`"
                 }
                 Body::Wasm(_) if step.is_script() => {
@@ -229,6 +230,7 @@ pub(super) fn warnings(pipeline: &Pipeline) -> Vec<String> {
                 ));
             }
             Body::Join(join) => warnings.extend(join_warnings(pipeline, name, join)),
+            Body::Stateless(_) => warnings.extend(tombstone_warning(step)),
             _ => {}
         }
     }

@@ -15,15 +15,16 @@ use super::error::{FileError, brief};
 use super::expressions::Role;
 use super::reader::{Fields, Reader};
 use super::script::{SCRIPT_PREFIX, unmarked_code};
-use super::{FIELDS_MAX, ROUTES_MAX, STEPS_MAX};
+use super::{ROUTES_MAX, STEPS_MAX};
 use crate::size::{shown_size, size_argument};
-use crate::yaml::{Entry, Node, Value};
+use crate::yaml::{Entry, Node, Scalar, Value};
 
 pub(super) const KINDS: &[&str] = &[
     "filter",
     "map",
     "set",
     "remove",
+    "headers",
     "key",
     "explode",
     "route",
@@ -168,38 +169,16 @@ impl Reader<'_> {
 
     fn action(&mut self, kind: &str, node: &Node, parts: &mut Parts) -> Option<Action> {
         match kind {
-            "filter" => Some(Action::Filter(self.expression(node, Role::Computed))),
+            "filter" => self.filter(node),
             "map" => Some(Action::Map(self.template(node, 0))),
             "key" => Some(Action::Key(self.template(node, 0))),
             "set" => self.set(node),
             "remove" => self.remove(node),
+            "headers" => self.headers(node),
             "explode" => self.explode(node),
             "route" => self.route(node, parts),
             _ => self.lookup(node, parts),
         }
-    }
-
-    fn set(&mut self, node: &Node) -> Option<Action> {
-        let mut fields = Vec::new();
-        for member in self.members(node, "`set`")? {
-            self.check_field(member.at, &member.name, member.is_quoted);
-            fields.push((member.name.clone(), self.template(&member.value, 1)));
-        }
-        match fields.is_empty() {
-            true => self.fail(node.at, "`set` needs at least one field"),
-            false => Some(Action::Set(fields)),
-        }
-    }
-
-    fn remove(&mut self, node: &Node) -> Option<Action> {
-        let items = match node.scalar() {
-            Some(_) if !node.is_null() => std::slice::from_ref(node),
-            _ => self.items(node, "`remove`", FIELDS_MAX)?,
-        };
-        if items.is_empty() {
-            return self.fail(node.at, "`remove` needs at least one field");
-        }
-        Some(Action::Remove(items.iter().map(|item| self.field_name(item)).collect()))
     }
 
     fn explode(&mut self, node: &Node) -> Option<Action> {
@@ -455,17 +434,23 @@ impl Reader<'_> {
     }
 
     fn field_name(&mut self, node: &Node) -> String {
-        let Some(scalar) = node.scalar().filter(|_| !node.is_null()) else {
-            self.report(node.at, "expected the name of a field");
+        let Some(scalar) = self.one_field(node) else {
             return String::new();
         };
         self.check_field(node.at, &scalar.text, !scalar.is_plain());
+        scalar.text.clone()
+    }
+
+    pub(super) fn one_field<'a>(&mut self, node: &'a Node) -> Option<&'a Scalar> {
+        let Some(scalar) = node.scalar().filter(|_| !node.is_null()) else {
+            return self.fail(node.at, "expected the name of a field");
+        };
         if scalar.is_plain() && scalar.text.contains(',') {
             self.report(
                 node.at,
                 "expected the name of one field; write several as a list, such as [a, b]",
             );
         }
-        scalar.text.clone()
+        Some(scalar)
     }
 }

@@ -51,7 +51,13 @@ pub(crate) fn of_action(action: &Action, routes: &[TopicName]) -> (&'static str,
     let text = match action {
         Action::Filter(condition) => condition.clone(),
         Action::Map(template) => of_template(template),
-        Action::Set(fields) => of_fields(fields),
+        Action::FilterWithoutTombstones(condition) => format!("{{when: {condition}, tombstones: drop}}"),
+        Action::Set(fields) | Action::Headers(fields) => of_fields(fields),
+        Action::SetPaths(fields) => {
+            let named = fields.iter().map(|(path, template)| (path.join("."), template.clone()));
+            of_fields(&Vec::from_iter(named))
+        }
+        Action::RemovePaths(paths) => listed(paths.iter().map(|path| path.join("."))),
         Action::Remove(names) => names.join(", "),
         Action::Key(template) => of_template(template),
         Action::Explode { items, field } => match field {

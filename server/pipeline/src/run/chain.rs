@@ -18,6 +18,7 @@ use plugin::output::OUTPUT_BYTES_MAX;
 use plugin::schemas::Decoder;
 use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection, Trap, TrapKind};
 
+use super::edits::edited_headers;
 use super::module::ModuleStep;
 use super::step::{Compiled, EXPLODED_RECORDS_MAX, Effect, Step};
 use super::template::compile;
@@ -117,7 +118,12 @@ impl Chain {
             }
             if let Some(expression) = &self.time {
                 let time = match value.bytes() {
-                    Some(_) => expression.time(&record, &budget, parse_millis),
+                    Some(_) => expression.time(&record, &budget, parse_millis).map(|read| {
+                        if read.is_read_as_seconds {
+                            run.rows_in_seconds.push(origin);
+                        }
+                        read.time
+                    }),
                     None => Ok(record.timestamp),
                 };
                 run.times.push(time.as_ref().ok().copied());
@@ -189,6 +195,7 @@ struct Run<'a> {
     size_bytes: usize,
     buffer: BytesMut,
     times: Vec<Option<Timestamp>>,
+    rows_in_seconds: Vec<u32>,
     changes: Vec<CountChange>,
     /// By row: the step and the reason.
     rejected: BTreeMap<u32, (Option<u16>, String)>,
@@ -208,6 +215,7 @@ impl<'a> Run<'a> {
             size_bytes: 0,
             buffer: BytesMut::new(),
             times: Vec::new(),
+            rows_in_seconds: Vec::new(),
             changes: Vec::new(),
             rejected: BTreeMap::new(),
             origin: 0,
@@ -323,6 +331,10 @@ impl<'a> Run<'a> {
                     },
                     budget,
                 )?;
+            }
+            Effect::Headers(edits) => {
+                let headers = &edited_headers(record.headers, &edits)[..];
+                self.pass(rest, &Record { headers, ..*record }, budget)?;
             }
             Effect::Values(values) => {
                 self.records += values.len().saturating_sub(1);
@@ -459,6 +471,7 @@ impl<'a> Run<'a> {
         output.send_all(self.rows)?;
         Ok(Stepped {
             times: self.times,
+            rows_in_seconds: self.rows_in_seconds,
             rejections,
             changes: self.changes,
         })

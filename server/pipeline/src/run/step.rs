@@ -3,11 +3,12 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use deployment::stage::{self, Action, Fate, LookupTable};
+use deployment::stage::{self, Action, Fate, FieldPath, LookupTable};
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
 use plugin::schemas::Decoder;
 use sha2::{Digest as _, Sha256};
 
+use super::edits::{self, HeaderEdit};
 use super::module::ModuleStep;
 use super::plain_keys::PlainKeys;
 use super::template::{Template, compile};
@@ -35,6 +36,10 @@ enum Work {
     Map(Template),
     Set(Vec<(String, Template)>),
     Remove(Vec<String>),
+    FilterWithoutTombstones(Expression),
+    SetPaths(Vec<(FieldPath, Template)>),
+    RemovePaths(Vec<FieldPath>),
+    Headers(Vec<(String, Template)>),
     Key(Template),
     /// `key: key` only repartitions. As an expression, it would make a string of a typed key.
     KeepKey,
@@ -62,6 +67,8 @@ pub(super) enum Effect<'a> {
     },
     /// The key by which `dedupe` gets the record. Its own key goes with it in a header.
     Id(Option<Cow<'a, [u8]>>),
+    /// Each replaces all headers of its name. One without a value only removes them.
+    Headers(Vec<HeaderEdit<'a>>),
     /// One record for each value.
     Values(Vec<Vec<u8>>),
 }
@@ -93,6 +100,10 @@ impl Compiled {
             Action::Map(template) => Work::Map(Template::new(template)?),
             Action::Set(fields) => Work::Set(Template::fields(fields)?),
             Action::Remove(fields) => Work::Remove(fields.clone()),
+            Action::FilterWithoutTombstones(condition) => Work::FilterWithoutTombstones(compile(condition)?),
+            Action::SetPaths(fields) => Work::SetPaths(Template::fields(fields)?),
+            Action::RemovePaths(paths) => Work::RemovePaths(paths.clone()),
+            Action::Headers(headers) => Work::Headers(Template::fields(headers)?),
             Action::Key(template) if template.is_key() && resources.has_typed_keys() => Work::KeepKey,
             Action::Key(template) => Work::Key(Template::new(template)?),
             Action::Explode { items, field } => Work::Explode(compile(items)?, field.clone()),
@@ -143,7 +154,7 @@ impl Step {
     /// Adds the top-level fields that a step reads which leaves the value as it is. `None` for any other step.
     pub(super) fn add_tested_fields(&self, fields: &mut Vec<String>) -> Option<()> {
         match &self.work {
-            Work::Filter(condition) => condition.add_value_fields(fields),
+            Work::Filter(condition) | Work::FilterWithoutTombstones(condition) => condition.add_value_fields(fields),
             Work::Route(branches) => branches.iter().try_for_each(|(when, _)| when.add_value_fields(fields)),
             _ => None,
         }
@@ -177,6 +188,14 @@ impl Step {
                 let edits: Vec<_> = fields.iter().map(|name| (name.as_str(), None)).collect();
                 Effect::Value(Some(record.value.edited(&edits, budget)?))
             }
+            Work::FilterWithoutTombstones(condition) if !is_tombstone && condition.holds(record, budget)? => {
+                Effect::Pass
+            }
+            Work::FilterWithoutTombstones(_) => Effect::Drop,
+            Work::SetPaths(_) | Work::RemovePaths(_) if is_tombstone => Effect::Pass,
+            Work::SetPaths(fields) => Effect::Value(Some(edits::set_paths(fields, record, budget)?)),
+            Work::RemovePaths(paths) => Effect::Value(Some(edits::remove_paths(paths, record, budget)?)),
+            Work::Headers(headers) => Effect::Headers(edits::header_edits(headers, record, budget)?),
             Work::Key(template) => key_effect(template, record, budget)?,
             Work::KeepKey => Effect::Pass,
             Work::Explode(items, field) => Effect::Values(explode(items, field.as_deref(), record, budget)?),

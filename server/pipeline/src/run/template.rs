@@ -22,11 +22,19 @@ impl Template {
         })
     }
 
-    pub(super) fn fields(fields: &[(String, stage::Template)]) -> Result<Vec<(String, Template)>, String> {
+    pub(super) fn fields<Name: Clone>(fields: &[(Name, stage::Template)]) -> Result<Vec<(Name, Template)>, String> {
         let compiled = fields
             .iter()
             .map(|(name, it)| Template::new(it).map(|it| (name.clone(), it)));
         compiled.collect()
+    }
+
+    pub(super) fn reads_value(&self) -> bool {
+        match self {
+            Template::Expression(expression) => expression.reads_value(),
+            Template::List(items) => items.iter().any(Template::reads_value),
+            Template::Object(fields) => fields.iter().any(|(_, template)| template.reads_value()),
+        }
     }
 
     pub(super) fn evaluate<'a>(&'a self, record: &Record<'a>, budget: &Budget) -> Result<Computed<'a>, Error> {

@@ -1,5 +1,7 @@
 //! Tests of the steps, and of the plugins with state in a real task.
 
+mod edits;
+
 use std::sync::Mutex;
 
 use bytes::Bytes;
@@ -437,7 +439,7 @@ fn each_row_has_its_event_time_whatever_becomes_of_it() {
         r#"{"at":"1970-01-01T00:00:02Z"}"#,
         r#"{"at":1000}"#,
         "-",
-        r#"{"at":1700000000}"#,
+        r#"{"at":-1}"#,
         r#"{"at":"1970/01/01 00:01"}"#,
     ];
     let actions = vec![filter("timestamp_ms == 2000")];
@@ -450,7 +452,7 @@ fn each_row_has_its_event_time_whatever_becomes_of_it() {
     );
     assert_eq!(ran.changes()[1], (3, None, Fate::Rejected));
     assert!(
-        ran.lines()[2].starts_with("time: `value.at`: 1700000000 looks like seconds"),
+        ran.lines()[2].starts_with("time: `value.at`: the time is before 1970"),
         "{ran:?}"
     );
 }

@@ -23,6 +23,9 @@ use crate::definition::Definition;
 use crate::emit::{WINDOW_PARTIAL, window_header_bytes};
 use crate::window::TIME_MS_MAX;
 
+/// A Unix time of this size is read as milliseconds, and the next larger one as seconds.
+pub(super) const NINE_DIGITS_MS: Range<i64> = 100_000_000..1_000_000_000;
+
 /// A task looks for a time field in the first rows of each input, and then in one row of each interval.
 const FIRST_INSPECTED_ROWS: u64 = 128;
 const INSPECTION_INTERVAL_ROWS: u64 = 4_096;
@@ -285,7 +288,6 @@ impl Core {
         time: Timestamp,
         before: Option<Timestamp>,
     ) -> Result<(), Setback> {
-        const NINE_DIGITS_MS: Range<i64> = 100_000_000..1_000_000_000;
         const TEN_DIGITS_AS_SECONDS_MS: i64 = 1_000_000_000_000;
         if let TimeSource::Field(name) = &self.options.time
             && before.is_some_and(|before| NINE_DIGITS_MS.contains(&before.millis()))

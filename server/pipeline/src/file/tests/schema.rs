@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::file::document::{ALLOWANCES, FILE_FIELDS, GUARANTEES, PIPELINE_FIELDS, TOPIC_FIELDS};
+use crate::file::edits::{FILTER_FIELDS, TOMBSTONE_RULES};
 use crate::file::operation::{EMIT_MODES, JOIN_KINDS, JOIN_TYPES, UNITS, WINDOW_FIELDS, WINDOW_TYPES};
 use crate::file::step::{
     AGGREGATE_FIELDS, DEDUPE_FIELDS, EXPLODE_FIELDS, JOIN_FIELDS, KINDS, LOOKUP_FIELDS, ROUTE_FIELDS, SCRIPT_FIELDS,
@@ -31,6 +32,7 @@ fn the_schema_describes_the_fields_that_the_parser_knows() {
         ("/definitions/topic", TOPIC_FIELDS),
         ("/definitions/pipeline", PIPELINE_FIELDS),
         ("/definitions/step", KINDS),
+        ("/definitions/filter", FILTER_FIELDS),
         ("/definitions/explode", EXPLODE_FIELDS),
         ("/definitions/route", ROUTE_FIELDS),
         ("/definitions/dedupe", DEDUPE_FIELDS),
@@ -59,6 +61,7 @@ fn the_schema_has_the_choices_and_the_limits_of_the_parser() {
             ALLOWANCES.iter().map(|it| it.name()).collect::<Value>(),
         ),
         ("/definitions/aggregate/properties/emit/enum", names(EMIT_MODES)),
+        ("/definitions/filter/properties/tombstones/enum", names(TOMBSTONE_RULES)),
         ("/definitions/window/properties/type/enum", names(WINDOW_TYPES)),
         ("/definitions/window/properties/unit/enum", names(UNITS)),
         ("/definitions/join/properties/type/enum", names(JOIN_TYPES)),

@@ -23,6 +23,8 @@ pub(super) struct Reply {
     pub rows: Vec<OutputRow>,
     /// See [`deployment::stage::Stepped::times`].
     pub times: Vec<Option<Timestamp>>,
+    /// See [`deployment::stage::Stepped::rows_in_seconds`].
+    pub rows_in_seconds: Vec<u32>,
     pub rejected: BTreeMap<usize, String>,
     pub changes: Vec<CountChange>,
 }
@@ -59,6 +61,7 @@ impl StepList {
         Ok(Reply {
             rows: written,
             times: stepped.times,
+            rows_in_seconds: stepped.rows_in_seconds,
             rejected: reasons(&stepped.rejections),
             changes: stepped.changes,
         })
@@ -71,6 +74,7 @@ impl StepList {
         Reply {
             rows: Vec::new(),
             times: vec![None],
+            rows_in_seconds: Vec::new(),
             rejected,
             changes: vec![CountChange {
                 row: 0,

@@ -24,7 +24,7 @@ use super::released::{ReleasedRow, Releasing};
 use super::steps::{Reply, StepList};
 use crate::rejections::Rejections;
 use crate::task::operator::Core;
-use crate::task::outcome::{Outcome, first_arrival, result_size_bytes};
+use crate::task::outcome::{NINE_DIGITS_MS, Outcome, first_arrival, result_size_bytes};
 use crate::task::row_parts::headers;
 use crate::task::setback::{Halt, Setback};
 use crate::task::step::Step;
@@ -324,7 +324,9 @@ impl Sorting<'_> {
                 .count();
             let event_time = reply.times.get(row.index()).copied().unwrap_or(Some(row.timestamp()));
             let has_time = !self.has_time_expression || row.value().is_some();
-            let bad_time = event_time.and_then(|time| self.observe(&row, time, has_time));
+            let bad_time = self
+                .unclear_unit(index, &reply.rows_in_seconds)
+                .or_else(|| self.observe(&row, event_time?, has_time));
             let flaw = self.flaw(&written.as_slice()[..count], bad_time);
             while let Some(change) = noted.next_if(|it| it.row == index) {
                 changes.extend(flaw.is_none().then_some(change));
@@ -346,6 +348,24 @@ impl Sorting<'_> {
             });
         }
         (uses, changes)
+    }
+
+    /// Times that grow from 9 digits to 10 would jump from 1970 to 2001, and close all windows.
+    #[inline]
+    fn unclear_unit(&self, index: u32, rows_in_seconds: &[u32]) -> Option<Flaw> {
+        let latest = self.time.max(self.withheld_time)?;
+        if !NINE_DIGITS_MS.contains(&latest.millis()) || rows_in_seconds.binary_search(&index).is_err() {
+            return None;
+        }
+
+        let reason = format!(
+            "{TIME_BLAME}the times have grown beyond 9 digits, so their unit is unclear; write timestamp(NUMBER, \"ms\") or \
+             timestamp(NUMBER, \"s\"), and replay the pipeline"
+        );
+        Some(Flaw {
+            reason,
+            is_future: false,
+        })
     }
 
     /// Advances the carried time, or returns why this time does not count.
