@@ -1,6 +1,6 @@
 //! What a cluster stores and reports about its processors and pipelines, and the rules that judge it.
 //!
-//! - What is deployed: [`records`], [`operation`], [`pipeline`] and [`stage`]. These are stored, so a change needs a migration.
+//! - What is deployed: [`records`], [`operation`], [`pipeline`], [`stage`] and [`table`]. These are stored, so a change needs a migration.
 //! - Where it runs: [`placement`] and [`assignment`].
 //! - How it is doing: [`running`], [`tally`] and [`report`], from which [`faults`] and [`pipeline_status`] are derived.
 //!
@@ -22,6 +22,7 @@ pub mod report;
 pub mod running;
 pub mod stage;
 mod string_encoded;
+pub mod table;
 pub mod tally;
 pub mod time_fields;
 pub mod trial;

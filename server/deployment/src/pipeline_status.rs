@@ -205,6 +205,10 @@ impl PipelineStatus {
         let index = outline.index;
         let mut stages = Vec::from_iter(self.current_stages().iter().filter(|stage| stage.runs(index)));
         let last = stages.pop();
+        // A stage that only tracks the rows of this step counts those of them that their topic refuses.
+        let is_tracker = |stage: &&StageStatus| !stage.runs(index) && stage.state_index() == Some(index);
+        stages.extend(self.current_stages().iter().filter(is_tracker));
+
         let mut counts = last.map(|stage| stage.counts(index)).unwrap_or_default();
         counts.index = index;
         for earlier in &stages {
@@ -310,7 +314,11 @@ impl StageStatus {
 
     fn has_state_at(&self, index: u16) -> bool {
         let state = self.stage().and_then(|stage| stage.state.as_ref());
-        state.is_some_and(|state| state.index == index)
+        state.is_some_and(|state| state.index == index && state.is_written())
+    }
+
+    fn state_index(&self) -> Option<u16> {
+        Some(self.stage()?.state.as_ref()?.index)
     }
 
     fn counts(&self, index: u16) -> StepCounts {
@@ -327,7 +335,7 @@ impl StageStatus {
                 None if reason.starts_with(TIME_BLAME) || reason.starts_with(INPUT_BLAME) => {
                     step_counts(task).first().is_some_and(|first| first.index == index)
                 }
-                None => self.has_state_at(index),
+                None => self.state_index() == Some(index),
             };
             let has_rejected = step_counts(task).iter().any(|it| it.index == index && it.rejected > 0);
             (is_own && has_rejected).then_some(reason)

@@ -16,12 +16,13 @@ use bytes::Bytes;
 use model::{Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
+use crate::operation::JoinKind;
 use crate::records::ProcessorName;
 use crate::string_encoded::text;
 use plugin::batch::Batch;
 use plugin::error::{CallError, Rejection};
 use plugin::host::{Digest, ModuleLimits};
-use plugin::output::Output;
+use plugin::output::{Output, OutputRow};
 
 /// The store of a `dedupe` step.
 pub const DEDUPE_STORE: &str = "kept";
@@ -141,6 +142,13 @@ pub enum Action {
     PrepareDedupe(Template),
     /// Added on each side of a join. It sets the key if it has an expression, and rejects records without one.
     PrepareJoin(Option<Template>),
+    /// The later steps take each record for the new value of a row. See [`crate::table`].
+    Table {
+        /// Whether the window of a record is a part of its id.
+        is_windowed: bool,
+    },
+    /// Added in a table before an aggregate, or with the expression `on` before a join. It notes where the row must go.
+    PrepareRows(Option<Template>),
 }
 
 /// The names that lead to a field of the value, from the top level down.
@@ -195,6 +203,31 @@ pub enum StateAction {
     Join {
         field: String,
     },
+    /// Added in a table. It remembers where each row was sent, and has the index of the step before it.
+    Rows(RowTarget),
+    /// An aggregate of a table, with the name and the expression of each field.
+    GroupRows(Vec<(String, String)>),
+    JoinRows(RowJoin),
+}
+
+/// Where a step that tracks rows sends them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RowTarget {
+    Output,
+    Aggregate,
+    Join,
+}
+
+/// A join of many rows to one row of another table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowJoin {
+    #[serde(with = "text")]
+    pub topic: TopicName,
+    /// `inner` or `left`.
+    pub kind: JoinKind,
+    /// It receives the other row.
+    pub field: String,
 }
 
 impl Stage {
@@ -203,6 +236,12 @@ impl Stage {
         self.state
             .as_ref()
             .is_some_and(|it| matches!(it.action, StateAction::Dedupe { .. }))
+    }
+
+    /// Whether the plugin of its step with state takes [typed keys](crate::typed_keys) as they are. Those of `dedupe` are its ids.
+    #[must_use]
+    pub fn shows_typed_keys(&self) -> bool {
+        self.dedupes() || self.has_rows_in_state()
     }
 
     /// Whether it or a later stage has state.
@@ -261,9 +300,10 @@ impl Action {
             Action::Lookup { .. } => "lookup",
             Action::Wasm { is_script: true, .. } => "script",
             Action::Wasm { .. } => "wasm",
-            Action::PrepareAggregate => "aggregate",
+            Action::Table { .. } => "table",
+            Action::PrepareAggregate | Action::PrepareRows(None) => "aggregate",
             Action::PrepareDedupe(_) => "dedupe",
-            Action::PrepareJoin(_) => "join",
+            Action::PrepareJoin(_) | Action::PrepareRows(Some(_)) => "join",
         }
     }
 }
@@ -271,11 +311,12 @@ impl Action {
 impl StateStep {
     fn kind(&self) -> &'static str {
         match self.action {
-            StateAction::Aggregate(_) => "aggregate",
+            StateAction::Aggregate(_) | StateAction::GroupRows(_) => "aggregate",
+            StateAction::Rows(_) => "table",
             StateAction::Module if self.is_script => "script",
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
-            StateAction::Join { .. } => "join",
+            StateAction::Join { .. } | StateAction::JoinRows(_) => "join",
         }
     }
 }
@@ -300,6 +341,11 @@ pub trait Steps: Send {
     /// # Errors
     /// If a module fails or traps, or the output is too large. The caller may then try fewer rows.
     fn run(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError>;
+
+    /// The tombstones for the rows of a table that these records would have changed. Call it for a record that is rejected.
+    fn deletions(&mut self, _rows: &Batch) -> Vec<OutputRow> {
+        Vec::new()
+    }
 }
 
 /// What a call of [`Steps`] has done, apart from its output.

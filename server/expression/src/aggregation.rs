@@ -137,6 +137,12 @@ impl Aggregator {
         Aggregator { calls, parts, fields }
     }
 
+    /// See [`Aggregation::depends_on_order`].
+    #[must_use]
+    pub fn depends_on_order(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part, Part::First | Part::Last))
+    }
+
     /// An accumulator without records. It can be used again and again, which saves allocations.
     #[must_use]
     pub fn accumulator(&self) -> Accumulator {

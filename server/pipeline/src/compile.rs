@@ -8,6 +8,7 @@
 //! Steps without state run in the processor upstream of them. The result depends only on the pipeline and its modules.
 
 mod modules;
+mod table;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -23,6 +24,7 @@ use plugin::schemas::{InputFormat, OutputSchema};
 use plugin::{Digest, ModuleInfo};
 
 use self::modules::Modules;
+use self::table::Segment;
 use crate::file::chain::{Aggregator, Body, Join, MaxFuture, Module, SOURCE, Step, aggregation};
 use crate::file::{FileError, Pipeline, distinct};
 
@@ -69,10 +71,16 @@ pub fn compile(pipeline: &Pipeline, module: &dyn Fn(&str) -> Option<ModuleInfo>)
             pipeline.start,
         ),
         needs_repartition: false,
+        table: None,
     };
     for (index, step) in (0_u16..).zip(&pipeline.steps) {
-        compiler.add(index, step);
+        match compiler.table {
+            Some(_) => compiler.add_to_table(index, step),
+            None => compiler.add_step(index, step),
+        }
     }
+    compiler.end_table();
+
     compiler.open.deployment.output_schema = pipeline.output_subject.clone().map(OutputSchema::latest_of);
     let mut stages = compiler.stages;
     stages.push(compiler.open.finish());
@@ -94,6 +102,8 @@ struct Compiler<'a> {
     open: Draft,
     /// Whether records with one key may now be in different partitions. It stays set after the first step with state.
     needs_repartition: bool,
+    /// Set from the step `table` on.
+    table: Option<Segment>,
 }
 
 /// What a step with state brings to its stage.
@@ -107,7 +117,7 @@ struct State<'a> {
 }
 
 impl Compiler<'_> {
-    fn add(&mut self, index: u16, step: &Step) {
+    fn add_step(&mut self, index: u16, step: &Step) {
         let state = match &step.body {
             Body::Stateless(action) => {
                 self.needs_repartition |= matches!(action, Action::Key(_));
@@ -115,6 +125,7 @@ impl Compiler<'_> {
                 self.open.push(index, action);
                 return;
             }
+            Body::Table => return self.begin_table(index, step),
             Body::Wasm(module) if !self.modules.has_state(step) => {
                 // A module may change keys, but a script cannot.
                 self.needs_repartition |= !step.is_script();
@@ -152,11 +163,10 @@ impl Compiler<'_> {
                 }
             }
         };
-        self.add_state(index, step, state);
+        self.add_state(index, step.state_name(), step.is_script(), state);
     }
 
-    fn add_state(&mut self, index: u16, step: &Step, state: State<'_>) {
-        let name = step.state_name();
+    fn add_state(&mut self, index: u16, name: &str, is_script: bool, state: State<'_>) {
         let pipeline = self.pipeline;
         if self.open.stage.state.is_none() {
             self.open.deployment.max_future_ms = max_future_ms(pipeline, state.operation.grace_ms());
@@ -180,7 +190,7 @@ impl Compiler<'_> {
             index,
             name: name.to_owned(),
             action: state.action,
-            is_script: step.is_script(),
+            is_script,
         });
     }
 

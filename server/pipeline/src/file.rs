@@ -18,6 +18,7 @@ mod secrets;
 mod source;
 mod step;
 pub(crate) mod summary;
+pub mod table;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -95,7 +96,7 @@ pub struct StepInfo {
     /// The position in `steps`, from 0.
     pub index: u16,
     pub kind: &'static str,
-    /// Set for `aggregate`, `dedupe`, `join`, `script` and `wasm`.
+    /// Set for `aggregate`, `dedupe`, `join`, `script`, `table` and `wasm`.
     pub name: Option<String>,
     pub line: usize,
     pub summary: String,

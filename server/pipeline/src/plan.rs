@@ -143,7 +143,15 @@ impl Findings {
         // Records that wait in the repartition topic have the old id, key and time, like those in the state.
         let causes = [
             key.or(topology),
-            expression_change("its `by`", &old.id, &new.id),
+            expression_change(
+                if old.step.is_written() {
+                    "its `by`"
+                } else {
+                    "`on` of the next join"
+                },
+                &old.id,
+                &new.id,
+            ),
             expression_change("its `key`", &old.right_key, &new.right_key),
             expression_change("the time of its topic", old.right_time, new.right_time),
         ];
@@ -203,6 +211,25 @@ impl Findings {
                 self.changes.push(format!(
                     "the fields of step {name} change, and use the same aggregate functions"
                 ));
+            }
+            (StateAction::GroupRows(before), StateAction::GroupRows(after)) if before != after => {
+                // A function that counted only the rows which change from now on would give wrong results.
+                if calls(before) != calls(after) {
+                    self.lose(
+                        name,
+                        "its aggregate functions change, and each must have all rows of the table",
+                    );
+                }
+                self.changes.push(format!(
+                    "the fields of step {name} change, and use the same aggregate functions"
+                ));
+            }
+            (StateAction::JoinRows(before), StateAction::JoinRows(after)) => {
+                if (&before.topic, before.kind) != (&after.topic, after.kind) {
+                    self.lose(name, "its `topic` or its `kind` changes");
+                }
+                self.changes
+                    .extend(change(&format!("`as` of step {name}"), &before.field, &after.field));
             }
             (StateAction::Dedupe { within_ms: before }, StateAction::Dedupe { within_ms: after }) => {
                 let text = change(&format!("`within` of step {name}"), &shown(*before), &shown(*after));

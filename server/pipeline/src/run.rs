@@ -10,6 +10,7 @@ mod join;
 mod module;
 mod plain_keys;
 mod step;
+pub(crate) mod table;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ use chain::Chain;
 use dedupe::Dedupe;
 use join::Join;
 pub use plain_keys::with_plain_keys;
+use table::{Groups, Partners, Rows};
 
 /// Reading the file has refused the variables that a step does not have.
 pub(crate) const SCOPE: Scope = Scope {
@@ -76,28 +78,69 @@ pub fn steps(stage: &Stage, input: &TopicName, resources: &mut dyn Resources) ->
         Source::Topic { time } => time.as_deref(),
         Source::Repartition { .. } => None,
     };
-    let mut chain = |time: Option<&str>, steps: &[Step], decodes: bool, is_last: bool| -> Result<_, String> {
-        // `dedupe` does not look at values, and passes them on as they are.
-        let keeps_bytes = is_last
-            || steps
-                .last()
-                .is_some_and(|it| matches!(it.action, Action::PrepareDedupe(_)));
-        let decoder = resources.decoder(input).filter(|_| decodes);
-        if time.is_none() && steps.is_empty() && (keeps_bytes || decoder.is_none()) {
+    let is_last = stage.writes_as.is_none();
+    let before = List {
+        time,
+        steps: &stage.before,
+        decodes: !stage.is_repartitioned(),
+        ends_pipeline: is_last && stage.state.is_none(),
+        begins_in_table: false,
+    };
+    let after = List {
+        time: None,
+        steps: &stage.after,
+        decodes: stage.dedupes(),
+        ends_pipeline: is_last,
+        begins_in_table: stage.has_rows_in_state(),
+    };
+
+    Ok(StageSteps {
+        before: before.start(stage, input, resources)?,
+        after: after.start(stage, input, resources)?,
+    })
+}
+
+/// The steps of a stage on one side of its step with state.
+struct List<'a> {
+    time: Option<&'a str>,
+    steps: &'a [Step],
+    /// Whether its records still have the bytes of the user's topic.
+    decodes: bool,
+    ends_pipeline: bool,
+    begins_in_table: bool,
+}
+
+impl List<'_> {
+    /// `None` if the records pass as they are.
+    fn start(
+        &self,
+        stage: &Stage,
+        input: &TopicName,
+        resources: &mut dyn Resources,
+    ) -> Result<Option<Box<dyn Steps>>, String> {
+        let keeps_bytes = self.keeps_bytes();
+        let decoder = resources.decoder(input).filter(|_| self.decodes);
+        if self.time.is_none() && self.steps.is_empty() && (keeps_bytes || decoder.is_none()) {
             return Ok(None);
         }
+
         // In a repartition topic, only the key may decide.
-        let mut chain = Chain::new(time, steps, stage.writes_as.is_none(), &mut *resources)?;
+        let keeps_partitions = stage.writes_as.is_none();
+        let mut chain = Chain::new(self.time, self.steps, keeps_partitions, self.begins_in_table, resources)?;
         if stage.keeps_keyless {
             chain.keep_keyless();
         }
-        Ok(Some(Box::new(chain.decoding(decoder, keeps_bytes)) as Box<dyn Steps>))
-    };
-    let (is_last, has_state) = (stage.writes_as.is_none(), stage.state.is_some());
-    Ok(StageSteps {
-        before: chain(time, &stage.before, !stage.is_repartitioned(), is_last && !has_state)?,
-        after: chain(None, &stage.after, stage.dedupes(), is_last)?,
-    })
+        Ok(Some(Box::new(chain.decoding(decoder, keeps_bytes))))
+    }
+
+    /// Whether no later step looks at the values. `dedupe` passes them on as they are, and so does a table that is only written.
+    fn keeps_bytes(&self) -> bool {
+        match self.steps.last().map(|step| &step.action) {
+            Some(Action::PrepareDedupe(_)) => true,
+            Some(Action::PrepareRows(_)) => false,
+            _ => self.ends_pipeline || self.steps.iter().any(|step| step.action.begins_table()),
+        }
+    }
 }
 
 /// Like [`steps`], for any list.
@@ -105,7 +148,12 @@ pub fn steps(stage: &Stage, input: &TopicName, resources: &mut dyn Resources) ->
 /// # Errors
 /// See [`steps`].
 pub fn steps_of(time: Option<&str>, steps: &[Step], resources: &mut dyn Resources) -> Result<Box<dyn Steps>, String> {
-    Ok(Box::new(Chain::new(time, steps, true, resources)?))
+    Ok(Box::new(Chain::new(time, steps, true, false, resources)?))
+}
+
+/// Like [`steps_of`], for steps that follow `table`.
+pub(crate) fn steps_in_table(steps: &[Step], resources: &mut dyn Resources) -> Result<Box<dyn Steps>, String> {
+    Ok(Box::new(Chain::new(None, steps, true, true, resources)?))
 }
 
 /// The plugin of the step with state. `None` if that is a module, or if there is no such step.
@@ -116,10 +164,33 @@ pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
     let Some(state) = deployment.stage.as_ref().and_then(|stage| stage.state.as_ref()) else {
         return Ok(None);
     };
+    let has_typed_keys = deployment.stage.as_ref().is_some_and(|stage| stage.stores_typed_keys);
+    let label = |kind| Label {
+        index: state.index,
+        kind,
+    };
+
     Ok(match &state.action {
         StateAction::Aggregate(fields) => Some(Plugin::Aggregator(Box::new(Aggregate::new(state.index, fields)?))),
         StateAction::Dedupe { within_ms } => Some(Plugin::Transform(Box::new(Dedupe::new(state.index, *within_ms)))),
         StateAction::Join { field } => Some(Plugin::Joiner(Box::new(Join::new(state.index, field)))),
+        StateAction::Rows(target) => Some(Plugin::Transform(Box::new(Rows {
+            label: label("table"),
+            target: *target,
+        }))),
+        StateAction::GroupRows(fields) => {
+            let fields = aggregate::compile(label("aggregate"), fields)?;
+            Some(Plugin::Transform(Box::new(Groups::new(
+                label("aggregate"),
+                fields,
+                has_typed_keys,
+            ))))
+        }
+        StateAction::JoinRows(join) => Some(Plugin::Transform(Box::new(Partners::new(
+            label("join"),
+            join.clone(),
+            has_typed_keys,
+        )))),
         StateAction::Module => None,
     })
 }

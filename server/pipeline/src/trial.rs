@@ -100,8 +100,7 @@ impl Environment {
             }
         };
 
-        // The keys of `dedupe` are its ids.
-        if has_typed_keys && !deployment.stage.as_ref().is_some_and(Stage::dedupes) {
+        if has_typed_keys && !deployment.stage.as_ref().is_some_and(Stage::shows_typed_keys) {
             return Ok((run::with_plain_keys(plugin), steps));
         }
         Ok((plugin, steps))

@@ -32,6 +32,12 @@ pub trait Transform: Send {
         true
     }
 
+    /// Tells a plugin that spreads the results of one row over several calls how the last call went. Returns whether that call
+    /// would now make fewer results.
+    fn resize_calls(&mut self, _has_failed: bool) -> bool {
+        false
+    }
+
     /// Handles timers that the plugin has set. Its rows have no origin.
     ///
     /// # Errors

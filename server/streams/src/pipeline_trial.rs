@@ -18,6 +18,7 @@ use deployment::stage::{Source, StageSteps, StepCounts};
 use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
 use model::{Monotonic, Offset, PartitionIndex, Timestamp, TopicName};
+use plugin::state::{StatePage, StateQuery};
 
 use crate::changelog::ChangelogRecord;
 use crate::emit::window_headers;
@@ -234,6 +235,17 @@ impl<'a> PipelineTrial<'a> {
         self.runs.iter().map(|run| (&self.stages[run.stage].0, &run.task))
     }
 
+    /// Reads the state of one task.
+    ///
+    /// # Errors
+    /// See [`Task::query`].
+    ///
+    /// # Panics
+    /// If there is no such task.
+    pub fn query(&mut self, index: usize, query: &StateQuery) -> Result<StatePage, TrialError> {
+        self.runs[index].task.query(query).map_err(failure)
+    }
+
     /// Moves the clock, and runs no task.
     pub fn move_clock(&mut self, duration: Duration) {
         self.elapsed = self.elapsed.saturating_add(duration);
@@ -350,7 +362,7 @@ impl<'a> PipelineTrial<'a> {
             .stages
             .iter()
             .filter_map(|(_, it)| it.stage.as_ref()?.state.as_ref());
-        states.any(|state| state.index == index)
+        states.any(|state| state.index == index && state.is_written())
     }
 
     /// Returns whether the task has wanted any.

@@ -8,7 +8,7 @@ use plugin::{ModuleInfo, World};
 
 use crate::file::chain::{Body, Module, Step};
 use crate::file::error::{brief, reported};
-use crate::file::{FileError, Pipeline, rules};
+use crate::file::{FileError, Pipeline, rules, table};
 
 /// The parameters with which the example aggregators choose their own keys and times.
 const KEY_PARAMETERS: [&str; 2] = ["key_field", "rekey_field"];
@@ -28,6 +28,10 @@ impl Modules {
             .chain(pipeline.scripts().map(|script| script.name));
         let modules = Modules(paths.filter_map(|path| Some((path.to_owned(), find(path)?))).collect());
         let mut errors = rules::repeated_names(&pipeline.steps, &|step: &Step| modules.has_state(step));
+        let (_, rows) = table::split(&pipeline.steps);
+        let scripts = rows.iter().filter(|step| step.is_script() && modules.has_state(step));
+        errors.extend(scripts.map(table::script_with_state));
+
         let mut follows_state = false;
         for step in &pipeline.steps {
             errors.extend(step.error_after_state.clone().filter(|_| follows_state));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use deployment::operation::{JoinKind, JoinSpec, Operation};
 use deployment::stage::{Action, Template};
-use expression::Aggregation;
+use expression::{Aggregation, Expression};
 use model::TopicName;
 use plugin::ModuleLimits;
 use plugin::script::{LINES_ABOVE, Script};
@@ -56,6 +56,7 @@ pub(crate) enum Body {
         aggregator: Aggregator,
     },
     Join(Join),
+    Table,
 }
 
 #[derive(Clone, Debug)]
@@ -68,6 +69,8 @@ pub(crate) enum Aggregator {
 pub(crate) struct Join {
     pub(crate) operation: Operation,
     pub(crate) topic: TopicName,
+    /// In a table: the key of the row's partner.
+    pub(crate) on: Option<Template>,
     pub(crate) key: Option<Template>,
     /// The author says that `key` is the same in all records with one key of their own.
     pub(crate) has_stable_key: bool,
@@ -183,4 +186,13 @@ impl Pipeline {
 /// Compiles a field of an aggregate again. Its variables were checked when it was read.
 pub(crate) fn aggregation(source: &str) -> Option<Aggregation> {
     Aggregation::compile(source, SCOPE, true).ok()
+}
+
+/// Whether it needs the value of a record, which a tombstone lacks.
+pub(crate) fn reads_value(template: &Template) -> bool {
+    match template {
+        Template::Expression(source) => Expression::compile(source, SCOPE).is_ok_and(|it| it.reads_value()),
+        Template::List(items) => items.iter().any(reads_value),
+        Template::Object(fields) => fields.iter().any(|(_, it)| reads_value(it)),
+    }
 }

@@ -179,7 +179,7 @@ impl Reader<'_> {
         let allow = fields.get("allow").map(|entry| self.allowances(entry));
         let steps = fields.get("steps").map(|entry| self.steps(&entry.value));
         let steps = steps.unwrap_or_default();
-        for error in rules::of_steps(&steps) {
+        for error in rules::of_steps(&steps, guarantee) {
             self.add(error);
         }
         let pipeline = Pipeline {

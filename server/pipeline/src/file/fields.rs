@@ -80,7 +80,9 @@ impl Pipeline {
                 }
                 Body::Stateless(Action::Key(key)) if key.is_key() => continue,
                 Body::Stateless(Action::Lookup { topic, .. }) => add(topic, true),
-                Body::Join(join) if join.key.as_ref().is_none_or(Template::is_key) && !is_stored => {
+                Body::Join(join)
+                    if join.key.as_ref().is_none_or(Template::is_key) && (!is_stored || join.on.is_some()) =>
+                {
                     add(&join.topic, true)
                 }
                 Body::Join(join) if join.key.as_ref().is_some_and(|it| !it.is_key()) && is_stored => {
@@ -138,7 +140,9 @@ impl Pipeline {
         let mut uses = Vec::new();
         for step in self.steps.iter().rev() {
             let (fields, is_whole) = match &step.body {
-                Body::Stateless(Action::Filter(_) | Action::Route(_) | Action::Key(_)) | Body::Dedupe { .. } => {
+                Body::Stateless(Action::Filter(_) | Action::Route(_) | Action::Key(_))
+                | Body::Dedupe { .. }
+                | Body::Table => {
                     continue;
                 }
                 Body::Stateless(Action::FilterWithoutTombstones(_) | Action::Headers(_)) => continue,
@@ -173,7 +177,7 @@ fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
         }
         Body::Stateless(Action::Route(branches)) => branches.iter().for_each(|it| add_source(&it.when, read)),
         Body::Stateless(Action::Key(template)) | Body::Dedupe { by: template, .. } => add_template(template, read),
-        Body::Stateless(Action::Remove(_) | Action::RemovePaths(_)) => {}
+        Body::Stateless(Action::Remove(_) | Action::RemovePaths(_)) | Body::Table => {}
         Body::Stateless(Action::Headers(headers)) => {
             headers.iter().for_each(|(_, template)| add_template(template, read));
         }
@@ -193,7 +197,12 @@ fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
             add_source(items, read);
             return field.as_ref().map(|it| vec![it]);
         }
-        Body::Join(join) => return Some(vec![&join.field]),
+        Body::Join(join) => {
+            if let Some(on) = &join.on {
+                add_template(on, read);
+            }
+            return Some(vec![&join.field]);
+        }
         Body::Stateless(Action::Map(template)) => {
             add_template(template, read);
             return None;

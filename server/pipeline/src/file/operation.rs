@@ -20,7 +20,8 @@ pub(super) const WINDOW_TYPES: &[Variant] = &[
     ("calendar", &["unit", "time_zone", "grace"]),
     ("global", &[]),
 ];
-pub(super) const JOIN_TYPES: &[Variant] = &[STREAM_TABLE, STREAM_STREAM, ("table-table", &[])];
+pub(super) const JOIN_TYPES: &[Variant] = &[STREAM_TABLE, STREAM_STREAM, TABLE_TABLE];
+const TABLE_TABLE: Variant = ("table-table", &["on"]);
 const STREAM_TABLE: Variant = ("stream-table", &["history", "grace", "stable_key"]);
 const STREAM_STREAM: Variant = ("stream-stream", &["before", "after", "grace"]);
 
@@ -72,6 +73,7 @@ impl Reader<'_> {
         let has_range = step.get("before").or(step.get("after")).is_some();
         let variant = match step.get("type") {
             Some(entry) => self.variant(entry, JOIN_TYPES),
+            None if step.get("on").is_some() => Some(TABLE_TABLE),
             None if has_range => Some(STREAM_STREAM),
             None => Some(STREAM_TABLE),
         };

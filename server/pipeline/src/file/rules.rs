@@ -4,21 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use deployment::operation::{EmitSpec, JoinKind, JoinSpec};
 use deployment::pipeline::REPARTITION_SUFFIX;
-use deployment::records::{CHANGELOG_SUFFIX, DEAD_LETTER_SUFFIX};
-use deployment::stage::{Action, Template};
-use expression::Expression;
+use deployment::records::{CHANGELOG_SUFFIX, DEAD_LETTER_SUFFIX, Guarantee};
+use deployment::stage::Action;
 use model::TopicName;
 
-use super::chain::{Body, Join, Located, Step};
+use super::chain::{Body, Join, Located, Step, reads_value};
 use super::edits::tombstone_warning;
 use super::error::FileError;
-use super::{Pipeline, ROUTES_MAX};
-use crate::run::SCOPE;
+use super::{Pipeline, ROUTES_MAX, table};
 
-pub(super) fn of_steps(steps: &[Step]) -> Vec<FileError> {
+pub(super) fn of_steps(steps: &[Step], guarantee: Option<Guarantee>) -> Vec<FileError> {
     let mut errors = repeated_names(steps, &Step::always_has_state);
-    errors.extend(aggregates_of_updates(steps));
-    errors.extend(outdated_rows(steps));
+    errors.extend(table::errors(steps, guarantee));
+
+    let (events, _) = table::split(steps);
+    errors.extend(aggregates_of_updates(events));
+    errors.extend(outdated_rows(events));
     errors
 }
 
@@ -54,11 +55,14 @@ fn aggregates_of_updates(steps: &[Step]) -> Vec<FileError> {
                     );
                     errors.push(FileError::new(step.at, message));
                 }
-                let remedy = "give that step `emit: final` and a window that closes";
+                let remedy = "put `- table: {}` after that step, or give it `emit: final` and a window that closes";
                 updating = (operation.emit != Some(EmitSpec::Final)).then_some((step.state_name(), remedy));
             }
             Body::Join(join) if joins_tables(join) => {
-                updating = Some((step.state_name(), "use a stream-table join or a lookup"));
+                updating = Some((
+                    step.state_name(),
+                    "put `- table: {}` after that step, or use a stream-table join or a lookup",
+                ));
             }
             _ => {}
         }
@@ -74,7 +78,7 @@ fn joins_tables(join: &Join) -> bool {
 /// would leave the earlier row in the table.
 fn outdated_rows(steps: &[Step]) -> Vec<FileError> {
     const BY_VALUE: &str = "a deletion has no value to take the key from, and rows with the same field would replace each other; \
-                            use `key` or `key_json`, or join many rows to one with a lookup or a stream-table join";
+                            use `key` or `key_json`, or join many rows to one with `- table: {}` and `on`";
     let is_tables = |step: &Step| matches!(&step.body, Body::Join(join) if joins_tables(join));
     let ends_table = |step: &Step| matches!(step.body, Body::Aggregate { .. } | Body::Join(_)) && !is_tables(step);
     let mut errors = Vec::new();
@@ -118,14 +122,6 @@ pub(super) fn rekeyed_tables(steps: &[Step]) -> impl Iterator<Item = (&str, &Top
         }
         _ => None,
     })
-}
-
-fn reads_value(template: &Template) -> bool {
-    match template {
-        Template::Expression(source) => Expression::compile(source, SCOPE).is_ok_and(|it| it.reads_value()),
-        Template::List(items) => items.iter().any(reads_value),
-        Template::Object(fields) => fields.iter().any(|(_, it)| reads_value(it)),
-    }
 }
 
 pub(super) fn of_topics(pipeline: &Pipeline) -> Vec<FileError> {
@@ -220,7 +216,8 @@ fn is_kept_by(pipeline: &Pipeline, topic: &TopicName) -> bool {
 pub(super) fn warnings(pipeline: &Pipeline) -> Vec<String> {
     let mut warnings = Vec::new();
     let never_idles = pipeline.idle_after_ms.is_none();
-    for step in &pipeline.steps {
+    let (events, _) = table::split(&pipeline.steps);
+    for (index, step) in pipeline.steps.iter().enumerate() {
         let name = step.state_name();
         match &step.body {
             Body::Aggregate { operation, .. } if never_idles && operation.emit == Some(EmitSpec::Final) => {
@@ -230,7 +227,7 @@ pub(super) fn warnings(pipeline: &Pipeline) -> Vec<String> {
                 ));
             }
             Body::Join(join) => warnings.extend(join_warnings(pipeline, name, join)),
-            Body::Stateless(_) => warnings.extend(tombstone_warning(step)),
+            Body::Stateless(_) if index < events.len() => warnings.extend(tombstone_warning(step)),
             _ => {}
         }
     }

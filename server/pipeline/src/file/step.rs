@@ -32,6 +32,7 @@ pub(super) const KINDS: &[&str] = &[
     "aggregate",
     "lookup",
     "join",
+    "table",
     "script",
     "wasm",
 ];
@@ -55,6 +56,7 @@ pub(super) const SCRIPT_FIELDS: &[&str] = &["name", "code", "state", "expire_aft
 pub(super) const JOIN_FIELDS: &[&str] = &[
     "name",
     "topic",
+    "on",
     "key",
     "stable_key",
     "time",
@@ -66,6 +68,7 @@ pub(super) const JOIN_FIELDS: &[&str] = &[
     "history",
     "as",
 ];
+pub(super) const TABLE_FIELDS: &[&str] = &["name"];
 pub(super) const WASM_FIELDS: &[&str] = &["name", "module", "code", "config", "call_time", "memory"];
 
 /// The variables of a record that comes straight from a topic.
@@ -152,6 +155,7 @@ impl Reader<'_> {
             "dedupe" => self.dedupe(node, &mut parts),
             "aggregate" => self.aggregate(node, &mut parts),
             "join" => self.join(node, &mut parts),
+            "table" => self.table(node, &mut parts),
             "script" => self.script(entry, &mut parts).map(Body::Wasm),
             "wasm" => self.wasm(node, &mut parts),
             _ => self.action(kind, node, &mut parts).map(Body::Stateless),
@@ -279,6 +283,7 @@ impl Reader<'_> {
 
     fn join(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
         let fields = self.named_fields(node, "`join`", JOIN_FIELDS, parts)?;
+        let on = fields.get("on").map(|entry| self.template(&entry.value, 0));
         // These expressions see the records of the other topic.
         (self.scope, self.follows_wasm) = (TOPIC_SCOPE, false);
         let key = fields.get("key").map(|entry| self.template(&entry.value, 0));
@@ -293,10 +298,18 @@ impl Reader<'_> {
             has_stable_key: has_stable_key.unwrap_or(false),
             operation: self.join_operation(&fields, topic.clone())?,
             topic: topic?,
+            on,
             key,
             time,
             field: field?,
         }))
+    }
+
+    fn table(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
+        if !node.is_null() {
+            self.named_fields(node, "`table`", TABLE_FIELDS, parts)?;
+        }
+        Some(Body::Table)
     }
 
     fn script(&mut self, entry: &Entry, parts: &mut Parts) -> Option<Module> {

@@ -11,6 +11,8 @@ use super::error::brief;
 use super::operation::{EMIT_MODES, JOIN_KINDS, UNITS};
 use crate::duration::shown;
 
+const ROWS: &str = "one row for each key";
+
 pub(super) fn of_step(step: &Step) -> String {
     brief(&match &step.body {
         Body::Stateless(action) => {
@@ -29,8 +31,15 @@ pub(super) fn of_step(step: &Step) -> String {
         }
         Body::Join(join) => {
             let shape = values(&join.operation, &["kind", "join type"]);
-            format!("{shape} with {} as {}", join.topic, join.field)
+            let on = join.on.as_ref().map(|on| format!(" on {}", of_template(on)));
+            format!(
+                "{shape} with {}{} as {}",
+                join.topic,
+                on.unwrap_or_default(),
+                join.field
+            )
         }
+        Body::Table => ROWS.to_owned(),
     })
 }
 
@@ -69,7 +78,8 @@ pub(crate) fn of_action(action: &Action, routes: &[TopicName]) -> (&'static str,
         Action::Wasm { name, .. } => name.clone(),
         Action::PrepareAggregate => String::new(),
         Action::PrepareDedupe(id) => of_template(id),
-        Action::PrepareJoin(key) => key.as_ref().map(of_template).unwrap_or_default(),
+        Action::Table { .. } => ROWS.to_owned(),
+        Action::PrepareJoin(key) | Action::PrepareRows(key) => key.as_ref().map(of_template).unwrap_or_default(),
     };
     (action.kind(), text)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use deployment::stage::{Action, Source, Stage, StateAction, StateStep};
+use deployment::stage::{Action, RowTarget, Source, Stage, StateAction, StateStep};
 use deployment::{Deployment, ProcessorName};
 use plugin::script::LINES_ABOVE;
 
@@ -32,7 +32,7 @@ pub(super) struct State<'a> {
     pub(super) is_repartitioned: bool,
     /// See [`Stage::keeps_keyless`].
     pub(super) keeps_keyless: bool,
-    /// Empty unless the step is a `dedupe`.
+    /// `by` of a `dedupe`, or `on` of the join that these rows go to. Otherwise it is empty.
     pub(super) id: String,
     /// Both are empty unless the step is a `join`.
     pub(super) right_key: String,
@@ -101,7 +101,7 @@ impl<'a> Outline<'a> {
         for action in actions {
             let (kind, text) = of_action(action, &self.last.extra_outputs);
             match action {
-                Action::PrepareDedupe(_) => *id = text,
+                Action::PrepareDedupe(_) | Action::PrepareRows(_) => *id = text,
                 Action::PrepareAggregate | Action::PrepareJoin(_) => {}
                 _ => self.tail.push(Stateless { action, kind, text }),
             }
@@ -122,13 +122,21 @@ impl State<'_> {
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
             StateAction::Join { .. } => "join",
+            StateAction::Rows(RowTarget::Output) => "a table that is written",
+            StateAction::Rows(RowTarget::Aggregate) => "a table that is aggregated",
+            StateAction::Rows(RowTarget::Join) => "a table that is joined",
+            StateAction::GroupRows(_) => "an aggregate of a table",
+            StateAction::JoinRows(_) => "a join of a table",
         }
     }
 
-    /// The expressions of the `key` steps that lead to this step.
+    /// The expressions of the `key` steps that lead to this step. Those before `table` set the id, and the others the group.
     pub(super) fn keys(&self) -> String {
-        let steps = self.before.iter().filter(|step| matches!(step.action, Action::Key(_)));
-        let keys = Vec::from_iter(steps.map(|step| step.text.as_str()));
+        let keys = Vec::from_iter(self.before.iter().filter_map(|step| match step.action {
+            Action::Key(_) => Some(step.text.as_str()),
+            Action::Table { .. } => Some("`table`"),
+            _ => None,
+        }));
         match keys.is_empty() {
             true => "none".to_owned(),
             false => keys.join(", then "),

@@ -28,16 +28,23 @@ struct Rows {
     rejections: Vec<Rejection>,
 }
 
+pub(super) fn compile(label: Label, fields: &[(String, String)]) -> Result<Aggregator, String> {
+    let mut compiled = Vec::with_capacity(fields.len());
+    for (name, source) in fields {
+        let field = Aggregation::compile(source, SCOPE, true);
+        let field = field.map_err(|error| label.blame(format_args!("`{source}`: {error}")))?;
+        compiled.push((name.clone(), field));
+    }
+    Ok(Aggregator::new(compiled))
+}
+
 impl Aggregate {
     pub(super) fn new(index: u16, fields: &[(String, String)]) -> Result<Self, String> {
-        let (kind, mut compiled) = ("aggregate", Vec::with_capacity(fields.len()));
-        let label = Label { index, kind };
-        for (name, source) in fields {
-            let field = Aggregation::compile(source, SCOPE, true);
-            let field = field.map_err(|error| label.blame(format_args!("`{source}`: {error}")))?;
-            compiled.push((name.clone(), field));
-        }
-        let fields = Aggregator::new(compiled);
+        let label = Label {
+            index,
+            kind: "aggregate",
+        };
+        let fields = compile(label, fields)?;
         let current = fields.accumulator();
         Ok(Aggregate { label, fields, current })
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use deployment::records::EXTRA_OUTPUTS_MAX;
 use deployment::stage::{self, Action, CountChange, DEDUPE_KEY_HEADER, Fate, INPUT_BLAME, Stepped, Steps, TIME_BLAME};
 use deployment::typed_keys::{self, marked_for_join};
 use expression::{Budget, Expression, Payload, Record};
@@ -48,6 +49,7 @@ impl Chain {
         time: Option<&str>,
         steps: &[stage::Step],
         keeps_partitions: bool,
+        begins_in_table: bool,
         resources: &mut dyn Resources,
     ) -> Result<Self, String> {
         let time = time
@@ -55,8 +57,10 @@ impl Chain {
             .transpose()
             .map_err(|cause| format!("time: {cause}"))?;
         let (mut first, mut modules) = (Vec::new(), Vec::<(ModuleStep, Vec<Step>)>::new());
+        let mut is_in_table = begins_in_table;
         for step in steps {
-            match Compiled::new(step, resources)? {
+            is_in_table |= step.action.begins_table();
+            match Compiled::new(step, is_in_table, resources)? {
                 Compiled::Module(module) => modules.push((module, Vec::new())),
                 Compiled::Native(step) => modules.last_mut().map_or(&mut first, |it| &mut it.1).push(step),
             }
@@ -140,7 +144,8 @@ impl Chain {
         Ok(())
     }
 
-    fn run_steps(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError> {
+    /// With `deletes_rows`, each record becomes a tombstone where it enters a table.
+    fn run_steps(&mut self, rows: &Batch, deletes_rows: bool, output: &mut Output) -> Result<Stepped, CallError> {
         let decoded = self
             .decoder
             .as_deref()
@@ -149,6 +154,7 @@ impl Chain {
             return Err(Trap::new(TrapKind::Memory, "the decoded records are too large for one call").into());
         }
         let mut run = Run::new(decoded.as_ref().unwrap_or(rows), self.has_typed_keys);
+        run.deletes_rows = deletes_rows;
         self.start(&mut run)?;
         for (module, steps) in &mut self.modules {
             let results = run.call(module)?;
@@ -175,7 +181,7 @@ impl Chain {
 
 impl Steps for Chain {
     fn run(&mut self, rows: &Batch, output: &mut Output) -> Result<Stepped, CallError> {
-        let stepped = self.run_steps(rows, output);
+        let stepped = self.run_steps(rows, false, output);
 
         // The rows come again, also to the modules before the step that has failed.
         if stepped.is_err() {
@@ -184,6 +190,20 @@ impl Steps for Chain {
             }
         }
         stepped
+    }
+
+    fn deletions(&mut self, rows: &Batch) -> Vec<OutputRow> {
+        let mut output = Output::of_rows(1 + EXTRA_OUTPUTS_MAX as u32, rows);
+        let stepped = self.run_steps(rows, true, &mut output);
+
+        // The steps before the table may fail again. The record then has no row.
+        for (module, _) in self.modules.iter_mut().filter(|_| stepped.is_err()) {
+            module.forget();
+        }
+
+        let mut tombstones = output.into_rows();
+        tombstones.retain(|row| row.output == 0);
+        tombstones
     }
 }
 
@@ -205,6 +225,7 @@ struct Run<'a> {
     has_typed_keys: bool,
     /// Whether the current key is a string that may need quotes when it leaves the steps.
     quotes_key: bool,
+    deletes_rows: bool,
 }
 
 impl<'a> Run<'a> {
@@ -222,6 +243,7 @@ impl<'a> Run<'a> {
             records: 0,
             has_typed_keys,
             quotes_key: false,
+            deletes_rows: false,
         }
     }
 
@@ -292,10 +314,28 @@ impl<'a> Run<'a> {
             self.emit(0, record);
             return Ok(());
         };
+        if step.is_in_table && self.deletes_rows && record.value.bytes().is_some() {
+            return self.pass_tombstone(steps, record, budget);
+        }
+
         let index = step.label.index;
         match step.apply(record, budget).map_err(|reason| (index, reason))? {
             Effect::Pass => self.pass(rest, record, budget)?,
-            Effect::Drop => self.note(index, Fate::Dropped),
+            Effect::Drop => {
+                self.note(index, Fate::Dropped);
+                if step.is_in_table {
+                    self.pass_tombstone(rest, record, budget)?;
+                }
+            }
+            Effect::Row(edit) => {
+                let quoted = self.quoted(record);
+                let edited = edit.apply(record, quoted.as_deref().or(record.key.bytes()), self.has_typed_keys);
+                let edited = edited.map_err(|cause| (index, step.label.blame(cause)))?;
+                if edited.key.is_some() {
+                    self.quotes_key = self.has_typed_keys && edited.is_string;
+                }
+                edited.with_record(record, |record| self.pass(rest, record, budget))?;
+            }
             Effect::Route(output) => {
                 self.note(index, Fate::Routed);
                 self.emit(output, record);
@@ -354,6 +394,11 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
+    fn pass_tombstone(&mut self, steps: &[Step], record: &Record<'_>, budget: &Budget) -> Result<(), (u16, String)> {
+        let value = &Payload::new(None);
+        self.pass(steps, &Record { value, ..*record }, budget)
+    }
+
     fn emit(&mut self, output: u32, record: &Record<'_>) {
         let mut headers = Vec::with_capacity(record.headers.len());
         for (name, value) in record.headers {
@@ -396,12 +441,25 @@ impl<'a> Run<'a> {
         let mut inputs: Vec<OutputRow> = self.rows.extract_if(.., |row| row.output == 0).collect();
         inputs.retain(|row| !self.is_rejected(row));
         self.size_bytes = self.rows.iter().map(OutputRow::size_bytes).sum();
+        if module.is_in_table && self.deletes_rows {
+            return Ok(inputs.into_iter().map(tombstone).collect());
+        }
+
         let (mut results, rejections) = module.call(self.batch, &inputs)?;
         let mut counts = vec![0; inputs.len()];
+        for result in &results {
+            counts[origin_of(result) as usize] += 1;
+        }
+        if module.is_in_table {
+            let dropped = (0..).zip(&inputs).filter(|(index, _)| counts[*index as usize] == 0);
+            results.extend(dropped.map(|(index, input)| OutputRow {
+                origin: Some(index),
+                ..tombstone(input.clone())
+            }));
+            results.sort_by_key(origin_of);
+        }
         for result in &mut results {
-            let input = origin_of(result) as usize;
-            counts[input] += 1;
-            result.origin = inputs[input].origin;
+            result.origin = inputs[origin_of(result) as usize].origin;
         }
         for (input, count) in inputs.iter().zip(counts) {
             self.begin(origin_of(input));
@@ -499,6 +557,10 @@ impl<'a> Run<'a> {
     fn is_rejected(&self, row: &OutputRow) -> bool {
         self.rejected.contains_key(&origin_of(row))
     }
+}
+
+fn tombstone(row: OutputRow) -> OutputRow {
+    OutputRow { value: None, ..row }
 }
 
 pub(super) fn origin_of(row: &OutputRow) -> u32 {

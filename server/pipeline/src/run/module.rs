@@ -16,6 +16,8 @@ type Reply = (Vec<OutputRow>, Vec<Rejection>);
 
 pub(super) struct ModuleStep {
     pub label: Label,
+    /// See [`super::step::Step::is_in_table`].
+    pub is_in_table: bool,
     transform: Box<dyn Transform>,
     clock: Option<fn() -> Timestamp>,
     /// The module has left out the origin of a result. Only a call for each record tells where its results belong.
@@ -23,9 +25,15 @@ pub(super) struct ModuleStep {
 }
 
 impl ModuleStep {
-    pub(super) fn new(label: Label, transform: Box<dyn Transform>, clock: Option<fn() -> Timestamp>) -> Self {
+    pub(super) fn new(
+        label: Label,
+        transform: Box<dyn Transform>,
+        clock: Option<fn() -> Timestamp>,
+        is_in_table: bool,
+    ) -> Self {
         ModuleStep {
             label,
+            is_in_table,
             transform,
             clock,
             hides_origins: false,

@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 use super::edits::{self, HeaderEdit};
 use super::module::ModuleStep;
 use super::plain_keys::PlainKeys;
+use super::table::steps::RowEdit;
 use super::template::{Template, compile};
 use super::{Label, Resources};
 
@@ -28,6 +29,8 @@ pub(super) enum Compiled {
 
 pub(super) struct Step {
     pub label: Label,
+    /// A record that it drops then goes on as a tombstone.
+    pub is_in_table: bool,
     work: Work,
 }
 
@@ -51,6 +54,12 @@ enum Work {
     PrepareJoin(Option<Template>),
     /// For a side whose records give a result without a partner. They need no key.
     PrepareOuterJoin(Option<Template>),
+    Table {
+        is_windowed: bool,
+    },
+    /// `key` in a table.
+    Group(Template),
+    PrepareRows(Option<Template>),
 }
 
 /// What becomes of a record.
@@ -71,6 +80,7 @@ pub(super) enum Effect<'a> {
     Headers(Vec<HeaderEdit<'a>>),
     /// One record for each value.
     Values(Vec<Vec<u8>>),
+    Row(RowEdit<'a>),
 }
 
 enum Refusal {
@@ -86,15 +96,15 @@ impl From<Error> for Refusal {
 }
 
 impl Compiled {
-    pub(super) fn new(step: &stage::Step, resources: &mut dyn Resources) -> Result<Self, String> {
+    pub(super) fn new(step: &stage::Step, is_in_table: bool, resources: &mut dyn Resources) -> Result<Self, String> {
         let label = Label {
             index: step.index,
             kind: step.action.kind(),
         };
-        Compiled::of(&step.action, label, resources).map_err(|cause| label.blame(cause))
+        Compiled::of(&step.action, label, is_in_table, resources).map_err(|cause| label.blame(cause))
     }
 
-    fn of(action: &Action, label: Label, resources: &mut dyn Resources) -> Result<Self, String> {
+    fn of(action: &Action, label: Label, is_in_table: bool, resources: &mut dyn Resources) -> Result<Self, String> {
         let work = match action {
             Action::Filter(condition) => Work::Filter(compile(condition)?),
             Action::Map(template) => Work::Map(Template::new(template)?),
@@ -105,6 +115,7 @@ impl Compiled {
             Action::RemovePaths(paths) => Work::RemovePaths(paths.clone()),
             Action::Headers(headers) => Work::Headers(Template::fields(headers)?),
             Action::Key(template) if template.is_key() && resources.has_typed_keys() => Work::KeepKey,
+            Action::Key(template) if is_in_table => Work::Group(Template::new(template)?),
             Action::Key(template) => Work::Key(Template::new(template)?),
             Action::Explode { items, field } => Work::Explode(compile(items)?, field.clone()),
             Action::Route(branches) => {
@@ -132,14 +143,27 @@ impl Compiled {
                     let adapted = PlainKeys { inner: transform };
                     transform = Box::new(adapted);
                 }
-                return Ok(Compiled::Module(ModuleStep::new(label, transform, resources.clock())));
+                return Ok(Compiled::Module(ModuleStep::new(
+                    label,
+                    transform,
+                    resources.clock(),
+                    is_in_table,
+                )));
             }
             Action::PrepareAggregate => Work::PrepareAggregate,
             Action::PrepareDedupe(id) => Work::PrepareDedupe(Template::new(id)?),
             Action::PrepareJoin(Some(key)) if key.is_key() && resources.has_typed_keys() => Work::PrepareJoin(None),
             Action::PrepareJoin(key) => Work::PrepareJoin(key.as_ref().map(Template::new).transpose()?),
+            Action::Table { is_windowed } => Work::Table {
+                is_windowed: *is_windowed,
+            },
+            Action::PrepareRows(on) => Work::PrepareRows(on.as_ref().map(Template::new).transpose()?),
         };
-        Ok(Compiled::Native(Step { label, work }))
+        Ok(Compiled::Native(Step {
+            label,
+            is_in_table,
+            work,
+        }))
     }
 }
 
@@ -221,6 +245,20 @@ impl Step {
                     (Some(_), None) => Effect::LookedUp(value, Fate::Unmatched),
                     (Some(_), Some(_)) => Effect::LookedUp(value, Fate::Matched),
                 }
+            }
+            Work::Table { is_windowed } => Effect::Row(RowEdit::Enter {
+                is_windowed: *is_windowed,
+            }),
+            Work::Group(_) | Work::PrepareRows(Some(_)) if is_tombstone => Effect::Pass,
+            Work::Group(template) => {
+                let group = template.evaluate(record, budget)?;
+                let is_json = group.is_json_key();
+                let key = group.into_key(budget)?;
+                Effect::Row(RowEdit::Group { key, is_json })
+            }
+            Work::PrepareRows(None) => Effect::Row(RowEdit::ToGroup),
+            Work::PrepareRows(Some(on)) => {
+                Effect::Row(RowEdit::ToPartner(on.evaluate(record, budget)?.into_key(budget)?))
             }
             Work::PrepareAggregate if is_tombstone => Effect::Drop,
             Work::PrepareAggregate | Work::PrepareJoin(None) if has_key => Effect::Pass,

@@ -3,10 +3,10 @@
 //! A step without state takes what the one before has given. A step with state depends on the times of filtered records too, so the
 //! whole pipeline up to that step runs on the input, and closes all windows at its end. Only the step that is shown prints to its log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use deployment::stage::Steps;
+use deployment::stage::{RowTarget, Stage, StateAction, Steps};
 use deployment::typed_keys::to_plain;
 use deployment::{Deployment, ProcessorName};
 use model::{Offset, PartitionIndex, Timestamp, TopicName};
@@ -16,7 +16,7 @@ use streams::trial::TrialError;
 
 use super::{Environment, TopicRecord, TrialSettings, opened, stores_typed_keys};
 use crate::file::{FileError, Pipeline, ROUTES_MAX, StepInfo, distinct};
-use crate::run::steps_of;
+use crate::run::{steps_in_table, steps_of, table};
 
 /// The most records in one list of a preview.
 pub const RECORDS_MAX: usize = 1_000;
@@ -207,10 +207,15 @@ impl Run<'_> {
 
     fn step(&mut self, index: u16, samples: &[Sample], earlier: &[StepPreview]) -> Result<Flow, Halt> {
         let stages = self.stages;
-        let state_of = |deployment: &Deployment| Some(deployment.stage.as_ref()?.state.as_ref()?.index);
-        if let Some(last) = stages.iter().position(|(_, it)| state_of(it) == Some(index)) {
-            return self.with_state(&stages[..=last], earlier);
+        for (at, (_, deployment)) in stages.iter().enumerate() {
+            let state = deployment.stage.as_ref().and_then(|stage| stage.state.as_ref());
+            if let Some(state) = state.filter(|state| state.index == index && state.is_written()) {
+                // The next stage puts the answers of such a join in order.
+                let last = at + usize::from(matches!(state.action, StateAction::JoinRows(_)));
+                return self.with_state(&stages[..=last], earlier);
+            }
         }
+
         let found = stages.iter().find_map(|(name, deployment)| {
             let step = deployment.stage.as_ref()?.steps().find(|it| it.index == index)?;
             Some((name, deployment, step))
@@ -219,11 +224,22 @@ impl Run<'_> {
         let time = self.pipeline.time.as_deref().filter(|_| index == 0);
         let mut resources = self.environment.resources(name, deployment, PartitionIndex::new(0));
         resources.settings.logs = Arc::clone(&self.logs);
-        let mut steps = steps_of(time, std::slice::from_ref(step), &mut resources).map_err(Halt::Start)?;
-        self.without_state(&mut *steps, samples)
+        let (events, _) = crate::file::table::split(&self.pipeline.steps);
+        let is_in_table = usize::from(index) >= events.len();
+        let started = if is_in_table && !step.action.begins_table() {
+            steps_in_table(std::slice::from_ref(step), &mut resources)
+        } else {
+            steps_of(time, std::slice::from_ref(step), &mut resources)
+        };
+
+        let mut flow = self.without_state(&mut *started.map_err(Halt::Start)?, samples, is_in_table)?;
+        if is_in_table {
+            drop_needless_tombstones(&mut flow.passed);
+        }
+        Ok(flow)
     }
 
-    fn without_state(&mut self, steps: &mut dyn Steps, samples: &[Sample]) -> Result<Flow, Halt> {
+    fn without_state(&mut self, steps: &mut dyn Steps, samples: &[Sample], is_in_table: bool) -> Result<Flow, Halt> {
         let mut flow = Flow::default();
         for siblings in samples.chunk_by(|one, next| (one.partition, one.offset) == (next.partition, next.offset)) {
             let before = flow.passed.len();
@@ -239,6 +255,11 @@ impl Run<'_> {
                         self.count(&sample.record)?;
                         flow.passed.truncate(before);
                         flow.rejected.push((reason, sample.record.clone()));
+                        if is_in_table {
+                            let mut deletion = sample.clone();
+                            deletion.record.value = None;
+                            flow.passed.push(deletion);
+                        }
                         break;
                     }
                 }
@@ -263,6 +284,7 @@ impl Run<'_> {
         if let Some(stage) = &mut last.stage {
             (stage.after, stage.writes_as) = (Vec::new(), None);
         }
+        write_joined_rows(&mut stages);
         let mut inputs: BTreeMap<&TopicName, &Vec<Sample>> = sources.others.iter().collect();
         inputs.retain(|topic, _| stages.iter().any(|(_, it)| it.input == **topic));
         inputs.insert(pipeline.from(), &sources.input);
@@ -323,6 +345,16 @@ impl Run<'_> {
 
     fn with_plain_key(&self, record: &TopicRecord) -> TopicRecord {
         let mut plain = record.clone();
+        if self
+            .stages
+            .iter()
+            .flat_map(|(_, deployment)| &deployment.stage)
+            .any(Stage::writes_rows)
+        {
+            plain
+                .headers
+                .retain(|header| !table::is_internal(header.name.as_bytes()));
+        }
         if self.stages.iter().any(|(_, deployment)| stores_typed_keys(deployment)) {
             plain.key = plain.key.map(to_plain);
         }
@@ -371,6 +403,34 @@ fn apply(steps: &mut dyn Steps, sample: &Sample) -> Result<Result<Vec<Sample>, S
         Some(reason) => Err(reason),
         None => Ok(passed.map(made).collect()),
     })
+}
+
+/// If the last stage tracks the rows of a join, makes it write them as the join gives them.
+fn write_joined_rows(stages: &mut [(ProcessorName, Deployment)]) {
+    let [.., (_, join), (_, last)] = stages else { return };
+    let state = last.stage.as_mut().and_then(|stage| stage.state.as_mut());
+    if let (Some(join), Some(state)) = (&mut join.stage, state.filter(|state| !state.is_written())) {
+        join.after.clear();
+        state.action = StateAction::Rows(RowTarget::Output);
+    }
+}
+
+/// A table gives no tombstone for a row that it does not have.
+fn drop_needless_tombstones(samples: &mut Vec<Sample>) {
+    let mut ids = BTreeSet::new();
+    samples.retain(|Sample { record, .. }| {
+        let headers = record
+            .headers
+            .iter()
+            .map(|header| (header.name.as_bytes(), header.value.as_deref()));
+        let id = table::id_of(record.key.as_deref(), headers);
+        if record.value.is_none() {
+            return ids.remove(&id);
+        }
+
+        ids.insert(id);
+        true
+    });
 }
 
 /// Leaves out the dead letters of the earlier steps.

@@ -119,8 +119,7 @@ pub(super) fn start_plugins(
         None => Plugin::start(definition, module.as_deref(), settings.clone())?,
     };
 
-    // The keys of `dedupe` are its ids.
-    if has_typed_keys && !stage.dedupes() {
+    if has_typed_keys && !stage.shows_typed_keys() {
         return Ok((with_plain_keys(plugin), steps));
     }
     Ok((plugin, steps))

@@ -237,6 +237,15 @@ impl TaskOptions {
         state.is_some_and(|state| state.is_script)
     }
 
+    /// See [`StateAction::has_rows`].
+    pub(crate) fn has_rows(&self) -> bool {
+        self.state_action().is_some_and(StateAction::has_rows)
+    }
+
+    pub(crate) fn joins_rows(&self) -> bool {
+        matches!(self.state_action(), Some(StateAction::JoinRows(_)))
+    }
+
     pub(crate) fn stores_typed_keys(&self) -> bool {
         self.stage
             .as_ref()
@@ -261,10 +270,20 @@ impl TaskOptions {
             None => has_front && stage.after.is_empty() && self.definition == Definition::Transform,
             Some(StateAction::Aggregate(_)) => self.definition.emit().is_some(),
             Some(StateAction::Module) => self.definition.emit().is_some() || self.definition == Definition::Transform,
-            Some(StateAction::Dedupe { .. }) => self.definition == Definition::Transform,
+            Some(
+                StateAction::Dedupe { .. }
+                | StateAction::Rows(_)
+                | StateAction::GroupRows(_)
+                | StateAction::JoinRows(_),
+            ) => self.definition == Definition::Transform,
             Some(StateAction::Join { .. }) => inputs == 2,
         };
-        let fits_source = inputs == self.definition.inputs() && (has_front || stage.before.is_empty());
+        let joins_rows = matches!(
+            stage.state.as_ref().map(|state| &state.action),
+            Some(StateAction::JoinRows(_))
+        );
+        let sides = if joins_rows { 2 } else { self.definition.inputs() };
+        let fits_source = inputs == sides && (has_front || stage.before.is_empty());
         match fits_operation && fits_source && self.time == TimeSource::Record {
             true => Ok(()),
             false => Err(FieldError::new("stage", "does not fit the processor's operation")),

@@ -103,7 +103,7 @@ impl Staging {
         }
         let front = match &stage.source {
             Source::Topic { .. } => {
-                let steps = StepList::new(before, &stage.before, *outputs);
+                let steps = StepList::new(before, &stage.before, *outputs, stage.begins_table_before_state());
                 Front::Topic(TopicFront::new(steps, has_time_expression, start))
             }
             Source::Repartition { writers, order } => {
@@ -115,7 +115,7 @@ impl Staging {
         let mut staging = Staging {
             front,
             released: Released::default(),
-            after: StepList::new(after, &stage.after, *outputs),
+            after: StepList::new(after, &stage.after, *outputs, stage.writes_rows()),
             outlet: stage.writes_as.map(outlet),
             counts: Counts::new(stage),
             position: start,

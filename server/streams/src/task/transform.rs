@@ -4,6 +4,8 @@
 //! is taken back and repeated up to it, so results do not depend on how rows are batched. The same is done for a rejected
 //! row if the call has changed the state. In a stage, the timer fires right before that row.
 //!
+//! The plugins of a table are different: a row that they reject keeps its effect, which is to delete its earlier value.
+//!
 //! The plugin forgets each call that is taken back, so its memory is never ahead of its stores.
 
 mod stores;
@@ -36,6 +38,8 @@ pub(super) struct Transforming {
     plugin: Box<dyn Transform>,
     /// See [`SINGLE_ROWS`].
     single_rows_left: usize,
+    /// The rows whose state would fill half of a call, judging by the last one. A call that needs more than all of it fails.
+    fitting_rows: usize,
 }
 
 impl Transforming {
@@ -44,6 +48,7 @@ impl Transforming {
             core,
             plugin,
             single_rows_left: 0,
+            fitting_rows: usize::MAX,
         }
     }
 
@@ -61,6 +66,21 @@ impl Transforming {
             self.single_rows_left = SINGLE_ROWS;
             step.traps += 1;
         }
+    }
+
+    /// Whether the failed call is worth repeating, because the plugin would now leave a part of its results for later.
+    fn can_do_less(&mut self, setback: &Setback) -> bool {
+        !matches!(setback, Setback::Halt(_)) && self.plugin.resize_calls(true)
+    }
+
+    fn note_success(&mut self, rows: usize) {
+        self.plugin.resize_calls(false);
+
+        let room_bytes = self.core.options.limits.call_state_bytes() / 2;
+        let fitting = rows
+            .saturating_mul(room_bytes)
+            .checked_div(self.core.entries.written_bytes());
+        self.fitting_rows = fitting.unwrap_or(usize::MAX);
     }
 
     /// Calls the plugin with the task's state. Also returns the earliest event-time timer that it has set.
@@ -139,7 +159,12 @@ impl Transforming {
             return Ok(Err(count));
         }
         let (rejected, mut header_total) = (reasons(&rejections), 0);
-        if let Some(first) = rejected.keys().next().filter(|_| self.core.entries.written_bytes() > 0) {
+        let has_rows = self.core.options.has_rows();
+        if let Some(first) = rejected
+            .keys()
+            .next()
+            .filter(|_| !has_rows && self.core.entries.written_bytes() > 0)
+        {
             self.cut_short(step);
             if rows.len() > 1 {
                 return Ok(Err((*first).max(1)));
@@ -156,14 +181,14 @@ impl Transforming {
             .map(|row| row.timestamp())
             .max()
             .unwrap_or(Timestamp::from_millis(0));
-        let (mut has_result, mut knows_origins) = (vec![false; rows.len()], true);
+        let (mut has_result, mut knows_origins) = (vec![has_rows; rows.len()], true);
         for row in output.into_rows() {
             let origin = row.origin.map(|origin| timed.row(origin as usize));
             match origin {
                 Some(origin) => has_result[origin.index()] = true,
                 None => knows_origins = false,
             }
-            if origin.is_some_and(|origin| rejected.contains_key(&origin.index())) {
+            if !has_rows && origin.is_some_and(|origin| rejected.contains_key(&origin.index())) {
                 continue;
             }
             let mut result = ResultRow::of(row, origin.map_or(latest, |origin| origin.timestamp()));
@@ -307,18 +332,23 @@ impl Operator for Transforming {
         if self.single_rows_left > 0 {
             return 1;
         }
-        self.core.options.limits.rows_per_call.max(1)
+        self.core.options.limits.rows_per_call.min(self.fitting_rows).max(1)
     }
 
     fn process(&mut self, all: &Batch, end: Offset, step: &mut Step<'_>) -> Result<usize, Setback> {
         self.begin_call(step);
         let mut fewer: Option<Batch> = None;
-        // Each round has fewer rows, and one row always has an outcome.
+        // Each round has fewer rows or results, and one row always has an outcome.
         loop {
             let rows = fewer.as_ref().unwrap_or(all);
             let count = rows.len();
-            match self.transform(rows, step).inspect_err(|_| self.take_back())? {
+            let transformed = match self.transform(rows, step).inspect_err(|_| self.take_back()) {
+                Err(setback) if count == 1 && self.can_do_less(&setback) => continue,
+                other => other?,
+            };
+            match transformed {
                 Ok(outcome) => {
+                    self.note_success(count);
                     self.single_rows_left = self.single_rows_left.saturating_sub(1);
                     self.core.settle_rows(outcome, all, count, end, step);
                     return Ok(count);
@@ -347,10 +377,12 @@ impl Operator for Transforming {
             };
             match fired.inspect_err(|_| self.take_back()) {
                 Ok(outcome) => {
+                    self.plugin.resize_calls(false);
                     self.core.settle(outcome, step);
                     step.has_progressed = true;
                     (limit, is_repeated) = (most.min(2 * limit), false);
                 }
+                Err(setback) if self.can_do_less(&setback) => {}
                 Err(setback) => match self.core.remedy(setback, count, is_repeated, step)? {
                     Remedy::Split => limit = count.div_ceil(2),
                     Remedy::Repeat => (limit, is_repeated) = (1, true),

@@ -9,7 +9,7 @@ use crate::file::edits::{FILTER_FIELDS, TOMBSTONE_RULES};
 use crate::file::operation::{EMIT_MODES, JOIN_KINDS, JOIN_TYPES, UNITS, WINDOW_FIELDS, WINDOW_TYPES};
 use crate::file::step::{
     AGGREGATE_FIELDS, DEDUPE_FIELDS, EXPLODE_FIELDS, JOIN_FIELDS, KINDS, LOOKUP_FIELDS, ROUTE_FIELDS, SCRIPT_FIELDS,
-    WASM_FIELDS,
+    TABLE_FIELDS, WASM_FIELDS,
 };
 use crate::file::{FIELDS_MAX, NAME_LENGTH_MAX, PIPELINES_MAX, ROUTES_MAX, SCHEMA, STEPS_MAX, TOPICS_MAX};
 
@@ -40,6 +40,7 @@ fn the_schema_describes_the_fields_that_the_parser_knows() {
         ("/definitions/window", WINDOW_FIELDS),
         ("/definitions/lookup", LOOKUP_FIELDS),
         ("/definitions/join", JOIN_FIELDS),
+        ("/definitions/table", TABLE_FIELDS),
         ("/definitions/script", SCRIPT_FIELDS),
         ("/definitions/wasm", WASM_FIELDS),
     ] {

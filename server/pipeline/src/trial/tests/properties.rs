@@ -50,7 +50,7 @@ struct Pace {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Move {
+pub(super) enum Move {
     /// The next records of a partition.
     Push(usize, usize),
     Step(usize, usize),
@@ -254,7 +254,7 @@ fn any_case() -> impl Strategy<Value = Case> {
     })
 }
 
-fn any_limits() -> impl Strategy<Value = Limits> {
+pub(super) fn any_limits() -> impl Strategy<Value = Limits> {
     let sizes = || select(vec![1_usize, 3, 10_000, 10_000]);
     (sizes(), sizes(), sizes(), sizes()).prop_map(|(waiting, rows_per_call, step_results, quiet_key_rows)| Limits {
         waiting_bytes: waiting * 1_000 - 999,
@@ -280,7 +280,7 @@ fn any_pace() -> impl Strategy<Value = Pace> {
     })
 }
 
-fn any_move() -> impl Strategy<Value = Move> {
+pub(super) fn any_move() -> impl Strategy<Value = Move> {
     prop_oneof![
         4 => (0..60_usize, 1..30_usize).prop_map(|(log, count)| Move::Push(log, count)),
         20 => (0..360_usize, 1..12_usize).prop_map(|(task, rows)| Move::Step(task, rows)),

@@ -8,6 +8,7 @@ use deployment::pipeline::{PipelineName, StepOutline, StoredPipeline};
 use model::TopicName;
 use pipeline::compile::{Compiled, compile};
 use pipeline::file::fields::{FieldUse, KeyUse};
+use pipeline::file::table::CompactionWarning;
 use pipeline::file::{FileError, Pipeline};
 use plugin::{Digest, ModuleInfo};
 
@@ -24,6 +25,7 @@ pub(super) struct Candidate {
     pub(super) compiled: Compiled,
     pub(super) scripts: Arc<Scripts>,
     pub(super) warnings: Vec<String>,
+    pub(super) compaction_warnings: Vec<CompactionWarning>,
     pub(super) input_fields: Vec<FieldUse>,
     pub(super) output_fields: Vec<FieldUse>,
     pub(super) key_uses: Vec<KeyUse>,
@@ -197,6 +199,7 @@ impl Candidate {
             compiled,
             scripts: Arc::new(scripts),
             warnings: parsed.warnings(),
+            compaction_warnings: parsed.compaction_warnings(),
             input_fields,
             output_fields,
             key_uses,

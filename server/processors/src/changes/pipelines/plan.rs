@@ -267,6 +267,7 @@ impl Change {
             change.succeed(current, shapes, of_plugins.loses_state, is_replay);
             change.plan.changes.extend(of_plugins.changes);
         }
+        change.plan.warnings.extend(shapes.compaction_warnings(candidate));
         let starts_over = matches!(change.plan.action, PlanAction::Create | PlanAction::Replay);
         if starts_over {
             change.plan.warnings.extend(shapes.retention_warnings(candidate));

@@ -183,11 +183,11 @@ impl Shapes {
             );
             return Err(Error::new(Refusal::UnknownTopic, detail));
         }
-        let is_compacted = |topic: &TopicName| {
-            self.setting(topic, CLEANUP_KEY)
-                .is_some_and(|it| it.contains(COMPACTED))
-        };
-        if let Some((step, topic)) = candidate.rekeyed_tables.iter().find(|(_, topic)| is_compacted(topic)) {
+        if let Some((step, topic)) = candidate
+            .rekeyed_tables
+            .iter()
+            .find(|(_, topic)| self.is_compacted(topic))
+        {
             let reason = format!(
                 "step {step} of pipeline {name} takes its `key` from the values of the compacted topic {topic}, so a row whose \
                  field changes would still match its earlier key; leave `key` out or take it from `key` or `key_json`, or add \
@@ -196,7 +196,7 @@ impl Shapes {
             return Err(Error::field("join", reason));
         }
         let mut tables = compiled.stages.iter().flat_map(|(_, stage)| stage.lookup_topics());
-        match tables.find(|topic| !is_compacted(topic)) {
+        match tables.find(|topic| !self.is_compacted(topic)) {
             None => Ok(()),
             Some(topic) => {
                 let reason = format!(
@@ -206,6 +206,17 @@ impl Shapes {
                 Err(Error::field("lookup", reason))
             }
         }
+    }
+
+    fn is_compacted(&self, topic: &TopicName) -> bool {
+        self.setting(topic, CLEANUP_KEY)
+            .is_some_and(|policy| policy.contains(COMPACTED))
+    }
+
+    pub(super) fn compaction_warnings(&self, candidate: &Candidate) -> Vec<String> {
+        let warnings = candidate.compaction_warnings.iter();
+        let found = warnings.filter(|warning| self.is_compacted(&warning.topic));
+        found.map(|warning| warning.text.clone()).collect()
     }
 
     /// Names the outputs that would delete the results of a loaded file at once.

@@ -1,7 +1,7 @@
 //! The counts of a stage's steps. A step without state receives what the one before has passed, so only the exceptions are kept.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use deployment::stage::{Action, CountChange, Fate, Stage, Step, StepCounts};
+use deployment::stage::{Action, CountChange, Fate, Stage, StateStep, Step, StepCounts};
 use deployment::tally::RecordCounts;
 use model::checksum::crc32c;
 
@@ -13,6 +13,8 @@ pub(super) struct Counts {
     pub before: ListCounts,
     pub state: Option<StepCounts>,
     pub after: ListCounts,
+    /// Whether the file has the step with state.
+    is_state_written: bool,
 }
 
 #[derive(Clone)]
@@ -44,13 +46,21 @@ impl Counts {
             before: ListCounts::new(&stage.before),
             state,
             after: ListCounts::new(&stage.after),
+            is_state_written: stage.state.as_ref().is_some_and(StateStep::is_written),
         }
     }
 
     /// One entry for each step of the file. The first also counts the records that are rejected for their time.
     pub(super) fn show(&self) -> Vec<StepCounts> {
         let mut shown = self.before.show();
-        if let Some(mut state) = self.state {
+        if let Some(StepCounts { index, rejected, .. }) = self.state.filter(|_| !self.is_state_written) {
+            // What it passes on are the records of the step before it.
+            shown.extend((rejected > 0).then_some(StepCounts {
+                index,
+                rejected,
+                ..StepCounts::default()
+            }));
+        } else if let Some(mut state) = self.state {
             if let Some(preparing) = shown.pop_if(|it| it.index == state.index) {
                 state.received = preparing.received;
                 state.dropped += preparing.dropped;

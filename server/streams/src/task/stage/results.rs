@@ -62,11 +62,18 @@ impl Core {
             .as_ref()
             .map(|outlet| outlet.sealer(self.wall_clock, joined_at));
         for (origin, mut result) in results {
-            let (size, limit) = (result_size_bytes(&result, options), options.limits.result_bytes);
+            let (mut size, limit) = (result_size_bytes(&result, options), options.limits.result_bytes);
             if size > limit {
                 let reason = format!("the result is {size} bytes, the limit is {limit}");
                 outcome.bury(letter(&result, reason));
-                continue;
+
+                // A table must not keep the earlier value of the row.
+                result.value = None;
+                size = result_size_bytes(&result, options);
+                let is_row = result.output == 0 && options.stage.as_ref().is_some_and(|own| own.stage.writes_rows());
+                if !is_row || size > limit {
+                    continue;
+                }
             }
             if let Some(sealer) = &mut sealer {
                 sealer.seal(&mut result, passed[origin]);
@@ -139,18 +146,16 @@ fn run_after(
                 if trap.kind == TrapKind::Interrupted {
                     outcome.of_results.traps += TRAPS_PER_ENDLESS_LOOP;
                 }
-                steps.given_up(trap.reason)
+                steps.given_up(&batch.slice(range.clone()), trap.reason)
             }
             Err(error) => return Err(error.into()),
         };
         for row in reply.rows {
             let index = row.origin.unwrap_or(0) as usize;
-            if !reply.rejected.contains_key(&index) {
-                let origin = &results[range.start + index];
-                let mut result = ResultRow::of(row, origin.timestamp);
-                (result.cause, result.partition) = (origin.cause, result.partition.or(origin.partition));
-                made.push((range.start + index, result));
-            }
+            let origin = &results[range.start + index];
+            let mut result = ResultRow::of(row, origin.timestamp);
+            (result.cause, result.partition) = (origin.cause, result.partition.or(origin.partition));
+            made.push((range.start + index, result));
         }
         count_lookups(&reply.changes, &mut outcome.unused);
         outcome.of_results.changes.extend(reply.changes);

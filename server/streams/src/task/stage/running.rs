@@ -62,11 +62,12 @@ impl Task {
     #[must_use]
     pub fn stage_progress(&self) -> Option<StageProgress> {
         let core = self.core();
-        let progress = core.stage.as_deref()?.progress(core.stream_time);
-        Some(StageProgress {
-            owed_time_ms: core.owed_timestamp_ms(),
-            ..progress
-        })
+        let mut progress = core.stage.as_deref()?.progress(core.stream_time);
+        progress.owed_time_ms = core.owed_timestamp_ms();
+
+        // The position has passed a changed row whose partners are still being answered.
+        progress.waiting_records += u64::from(core.options.joins_rows() && core.entries.next_wall_timer().is_some());
+        Some(progress)
     }
 
     /// The time that the writer of a repartition topic has reached. All its results with a lower carried time have been emitted.

@@ -223,7 +223,10 @@ impl Core {
             match self.remedy(setback, count, is_repeated, step)? {
                 Remedy::Split => self.topic_front().rows_per_call = count.div_ceil(2),
                 Remedy::Repeat => is_repeated = true,
-                Remedy::GiveUp(reason) => break (rows, self.topic_front().steps.given_up(reason)),
+                Remedy::GiveUp(reason) => {
+                    let reply = self.topic_front().steps.given_up(&rows, reason);
+                    break (rows, reply);
+                }
             }
         };
         let end = match start + rows.len() {
@@ -341,7 +344,7 @@ impl Sorting<'_> {
             let own = written.by_ref().take(count);
             uses.push_back(match flaw.or(rejection.map(|reason| Flaw { reason, is_future })) {
                 Some(flaw) => {
-                    own.for_each(drop);
+                    self.delete_rows(&row, own);
                     Use::Rejected(flaw)
                 }
                 None => self.take(&row, own, event_time.unwrap_or(row.timestamp()), has_time),
@@ -366,6 +369,21 @@ impl Sorting<'_> {
             reason,
             is_future: false,
         })
+    }
+
+    /// A table must not keep the earlier value of a row whose new one is rejected.
+    #[cold]
+    fn delete_rows(&mut self, row: &Row<'_>, written: impl Iterator<Item = OutputRow>) {
+        let stage = self.core.options.stage.as_ref();
+        let has_rows = stage.is_some_and(|options| options.stage.begins_table_before_state());
+
+        let mut tombstones = Vec::from_iter(written.filter(|made| has_rows && made.output == 0));
+        for tombstone in &mut tombstones {
+            // Its event time may be the flaw.
+            tombstone.timestamp = None;
+            tombstone.value = None;
+        }
+        self.take(row, tombstones.into_iter(), row.timestamp(), false);
     }
 
     /// Advances the carried time, or returns why this time does not count.

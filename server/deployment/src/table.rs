@@ -1,0 +1,58 @@
+//! What the stages of a pipeline store about a table: the steps from `table` on, in which a record replaces the row of its key.
+//!
+//! A row passes the steps without state as one record, which becomes a tombstone if a step drops or rejects it. Only then does a
+//! step with state look up where the row was before (docs/decisions/0046).
+//!
+//! ```text
+//!   table … ─► Rows ─► by `on` ─► JoinRows … ─► by id ─► Rows ─► by group ─► GroupRows … ─► by id ─► Rows ─► `to`
+//!                                    ▲
+//!              the join's topic ─────┘                               `…` stands for steps without state
+//! ```
+
+use crate::stage::{Action, Stage, StateAction, StateStep};
+
+impl StateAction {
+    /// Whether it takes and gives the rows of a table. A record that it rejects still deletes its row.
+    #[must_use]
+    pub fn has_rows(&self) -> bool {
+        matches!(
+            self,
+            StateAction::Rows(_) | StateAction::GroupRows(_) | StateAction::JoinRows(_)
+        )
+    }
+}
+
+impl StateStep {
+    /// Whether the file has it as a step. The compiler adds the others.
+    #[must_use]
+    pub fn is_written(&self) -> bool {
+        !matches!(self.action, StateAction::Rows(_))
+    }
+}
+
+impl Stage {
+    /// Whether its step with state gives the rows of a table.
+    #[must_use]
+    pub fn has_rows_in_state(&self) -> bool {
+        self.state.as_ref().is_some_and(|state| state.action.has_rows())
+    }
+
+    /// Whether a table begins in its steps before the one with state.
+    #[must_use]
+    pub fn begins_table_before_state(&self) -> bool {
+        self.before.iter().any(|step| step.action.begins_table())
+    }
+
+    /// Whether the records of its first output are rows.
+    #[must_use]
+    pub fn writes_rows(&self) -> bool {
+        self.has_rows_in_state() || self.steps().any(|step| step.action.begins_table())
+    }
+}
+
+impl Action {
+    #[must_use]
+    pub fn begins_table(&self) -> bool {
+        matches!(self, Action::Table { .. })
+    }
+}

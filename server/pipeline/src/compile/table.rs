@@ -1,0 +1,117 @@
+//! Compiles the steps of a table. [`deployment::table`] draws the stages.
+
+use deployment::operation::{JoinKind, JoinSpec, Operation, WindowSpec};
+use deployment::stage::{Action, Order, RowJoin, RowTarget, StateAction, Template};
+
+use super::{Compiler, State};
+use crate::file::chain::{Aggregator, Body, Step};
+
+/// The steps since `table`, or since its last aggregate or join. One step with state tracks the rows that they give.
+pub(super) struct Segment {
+    /// Of that step.
+    name: String,
+    order: Order,
+    /// Whether it can give a tombstone for a row that its reader has never had, or answers that are out of date.
+    needs_tracking: bool,
+}
+
+impl Compiler<'_> {
+    pub(super) fn begin_table(&mut self, index: u16, step: &Step) {
+        // Only the steps since the last one with state, or since the input, can have brought records of one key to several tasks.
+        let mut earlier = self.pipeline.steps[..usize::from(index)].iter().rev();
+        let origin = earlier.find(|step| match &step.body {
+            Body::Stateless(action) => matches!(action, Action::Key(_)),
+            Body::Wasm(_) => !step.is_script(),
+            _ => true,
+        });
+        let (is_windowed, order) = match origin.map(|step| &step.body) {
+            Some(Body::Aggregate { operation, .. }) => {
+                (operation.window != Some(WindowSpec::Global {}), Order::Arrival)
+            }
+            Some(Body::Join(_)) => (false, Order::Arrival),
+            _ => (false, Order::Strict),
+        };
+
+        self.open.push(index, Action::Table { is_windowed });
+        self.table = Some(Segment {
+            name: step.state_name().to_owned(),
+            order,
+            needs_tracking: true,
+        });
+    }
+
+    /// Reading the file has refused the steps that a table cannot have.
+    pub(super) fn add_to_table(&mut self, index: u16, step: &Step) {
+        let state = match &step.body {
+            Body::Aggregate {
+                aggregator: Aggregator::Fields(fields),
+                ..
+            } => {
+                self.open.push(index, Action::PrepareRows(None));
+                self.track_rows(index - 1, RowTarget::Aggregate);
+                State::new(StateAction::GroupRows(fields.clone()), Operation::default())
+            }
+            Body::Join(join) => {
+                let on = join
+                    .on
+                    .clone()
+                    .unwrap_or_else(|| Template::Expression("key".to_owned()));
+                self.open.push(index, Action::PrepareRows(Some(on)));
+                self.track_rows(index - 1, RowTarget::Join);
+
+                let action = StateAction::JoinRows(RowJoin {
+                    topic: join.topic.clone(),
+                    kind: join.operation.join.as_ref().map_or(JoinKind::Inner, kind_of),
+                    field: join.field.clone(),
+                });
+                State {
+                    right: Some(self.right_side(index, step, join)),
+                    ..State::new(action, Operation::default())
+                }
+            }
+            _ => return self.add_without_state(index, step),
+        };
+
+        // All records of a row come from one task, in their order. That between rows does not change the last results.
+        let order = Order::Arrival;
+        self.add_state(index, step.state_name(), false, State { order, ..state });
+        self.table = Some(Segment {
+            name: format!("{}.rows", step.state_name()),
+            order,
+            needs_tracking: matches!(step.body, Body::Join(_)),
+        });
+    }
+
+    pub(super) fn end_table(&mut self) {
+        if self.table.as_ref().is_some_and(|segment| segment.needs_tracking) {
+            let last = u16::try_from(self.pipeline.steps.len() - 1).expect("a pipeline has few steps");
+            self.track_rows(last, RowTarget::Output);
+        }
+    }
+
+    fn add_without_state(&mut self, index: u16, step: &Step) {
+        // A row gets its own key back before it leaves the task.
+        let needs_repartition = self.needs_repartition;
+        self.add_step(index, step);
+        self.needs_repartition = needs_repartition;
+
+        if let Some(segment) = &mut self.table {
+            segment.needs_tracking |= step.kind == "filter" || step.is_script();
+        }
+    }
+
+    /// Ends the segment, whose last step has this index.
+    fn track_rows(&mut self, index: u16, target: RowTarget) {
+        let Segment { name, order, .. } = self.table.take().expect("the compiler is in a table");
+        let state = State::new(StateAction::Rows(target), Operation::default());
+        self.add_state(index, &name, false, State { order, ..state });
+    }
+}
+
+fn kind_of(join: &JoinSpec) -> JoinKind {
+    match join {
+        JoinSpec::StreamTable { kind, .. }
+        | JoinSpec::StreamStream { kind, .. }
+        | JoinSpec::TableTable { kind, .. } => *kind,
+    }
+}

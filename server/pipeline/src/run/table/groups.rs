@@ -1,0 +1,230 @@
+//! Aggregates the rows of a table. The key of a record is its group, and each record gives that group's new result.
+//!
+//! ```text
+//!   groups   | group                  ──►   | latest event time i64 | the group |
+//!   members  | length | group | id    ──►   the accumulator of the row alone
+//!   index    | length | group | key   ──►   see `expression::Index`
+//! ```
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::PoisonError;
+
+use bytes::{Buf, Bytes};
+use deployment::typed_keys::unquoted;
+use expression::{Accumulator, Aggregator, Error, Group, Index, Payload, Record};
+use model::{Offset, Timestamp};
+use plugin::state::{SharedState, State, StateError};
+use plugin::{Batch, CallError, Output, OutputRow, Rejection, Row, Transform};
+use sha2::{Digest as _, Sha256};
+
+use super::{Failure, id_of, prefix, range};
+use crate::run::{Label, record_of};
+
+const GROUPS: &str = "groups";
+const MEMBERS: &str = "members";
+const INDEX: &str = "index";
+
+pub(in crate::run) struct Groups {
+    label: Label,
+    fields: Aggregator,
+    has_typed_keys: bool,
+    own: Accumulator,
+}
+
+/// A group that a call has changed. It is stored once, at the end.
+struct Open {
+    group: Group,
+    time: Timestamp,
+}
+
+impl Groups {
+    pub(in crate::run) fn new(label: Label, fields: Aggregator, has_typed_keys: bool) -> Self {
+        Groups {
+            label,
+            own: fields.accumulator(),
+            fields,
+            has_typed_keys,
+        }
+    }
+
+    fn take_all(
+        &mut self,
+        rows: &Batch,
+        state: &mut dyn State,
+        output: &mut Output,
+    ) -> Result<Vec<Rejection>, Failure> {
+        let mut open: BTreeMap<&[u8], Open> = BTreeMap::new();
+        let mut rejections = Vec::new();
+        for (index, row) in (0_u32..).zip(rows.rows()) {
+            let key = row.key().ok_or(Failure::Damaged)?;
+            let group = match open.entry(key) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => entry.insert(self.read(key, state)?),
+            };
+
+            let flaw = self.take(&row, key, group, state, output)?;
+            rejections.extend(flaw.map(|cause| Rejection {
+                row: index,
+                reason: self.label.blame(cause),
+            }));
+        }
+
+        for (key, Open { group, time }) in open {
+            if group.is_empty() {
+                state.remove(GROUPS, key)?;
+                continue;
+            }
+            let mut stored = time.millis().to_be_bytes().to_vec();
+            group.write(&mut stored);
+            state.put(GROUPS, key, &stored, None)?;
+        }
+        Ok(rejections)
+    }
+
+    fn read(&self, key: &[u8], state: &mut dyn State) -> Result<Open, Failure> {
+        let mut stored = state.get(GROUPS, key)?;
+        let time_ms = match &mut stored {
+            Some(stored) => stored.try_get_i64().map_err(|_| Failure::Damaged)?,
+            None => 0,
+        };
+
+        Ok(Open {
+            group: Group::read(self.fields.accumulator(), stored.as_deref())?,
+            time: Timestamp::from_millis(time_ms),
+        })
+    }
+
+    /// Returns the cause if the row, or the result of its group, is deleted because an expression fails.
+    fn take(
+        &mut self,
+        row: &Row<'_>,
+        key: &[u8],
+        open: &mut Open,
+        state: &mut dyn State,
+        output: &mut Output,
+    ) -> Result<Option<String>, Failure> {
+        let id = id_of(Some(key), row.headers()).ok_or(Failure::Damaged)?;
+        let plain = self.has_typed_keys.then(|| unquoted(key)).flatten();
+        let plain = plain.as_deref().unwrap_or(key);
+        let (new, flaw) = match self.evaluate(row, plain, &id, &open.group) {
+            Ok(new) => (new, None),
+            Err(error) => (None, Some(error.to_string())),
+        };
+
+        let prefix = prefix(key);
+        let member = [&prefix[..], &id].concat();
+        let old = state.get(MEMBERS, &member)?;
+        match &new {
+            Some(new) if old.as_deref() == Some(new) => {}
+            Some(new) => state.put(MEMBERS, &member, new, None)?,
+            None if old.is_some() => state.remove(MEMBERS, &member)?,
+            None => return Ok(flaw),
+        }
+
+        let mut index = GroupIndex { prefix: &prefix, state };
+        open.group.replace(&id, old.as_deref(), new.as_deref(), &mut index)?;
+        if new.is_some() {
+            open.time = open.time.max(row.timestamp());
+        }
+
+        let result = self.result(plain, &open.group);
+        output.send(OutputRow {
+            origin: Some(row.index() as u32),
+            key: row.shared_key(),
+            value: result.clone().unwrap_or_default(),
+            timestamp: Some(open.time),
+            ..OutputRow::default()
+        })?;
+        Ok(flaw.or(result.err()))
+    }
+
+    /// The stored accumulator of the row alone. A tombstone has none.
+    fn evaluate(&mut self, row: &Row<'_>, key: &[u8], id: &[u8], group: &Group) -> Result<Option<Vec<u8>>, Error> {
+        if row.value().is_none() {
+            return Ok(None);
+        }
+
+        let headers: Vec<_> = row.headers().collect();
+        let key = Payload::new(Some(key));
+        let value = Payload::new(row.value());
+        let mut record: Record<'_> = record_of(row, &key, &value, &headers);
+        if self.fields.depends_on_order() {
+            // Rows come in any order, so their ids break the ties of `first` and `last`.
+            record.offset = Offset::new((&Sha256::digest(id)[..]).get_i64() & i64::MAX);
+        }
+        self.fields.start(&record, &mut self.own)?;
+
+        let mut stored = Vec::new();
+        self.own.write(&mut stored);
+        group.check(&stored)?;
+        Ok(Some(stored))
+    }
+
+    /// `None` for a group without rows.
+    fn result(&self, key: &[u8], group: &Group) -> Result<Option<Bytes>, String> {
+        if group.is_empty() {
+            return Ok(None);
+        }
+
+        let mut total = Vec::new();
+        group.total().write(&mut total);
+        match self.fields.result(&total, key, [Timestamp::default(); 2]) {
+            (value, None) => Ok(Some(value.into())),
+            (value, Some(error)) => Err(format!(
+                "{error}; the result so far is {}",
+                String::from_utf8_lossy(&value)
+            )),
+        }
+    }
+}
+
+impl Transform for Groups {
+    fn transform(
+        &mut self,
+        rows: &Batch,
+        state: &SharedState,
+        output: &mut Output,
+    ) -> Result<Vec<Rejection>, CallError> {
+        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        let taken = self.take_all(rows, &mut *state, output);
+        taken.map_err(|failure| failure.blamed_on(self.label))
+    }
+
+    fn inherits_headers(&self) -> bool {
+        false
+    }
+}
+
+struct GroupIndex<'a> {
+    prefix: &'a [u8],
+    state: &'a mut dyn State,
+}
+
+impl Index for GroupIndex<'_> {
+    fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let found = self.state.get(INDEX, &[self.prefix, key].concat());
+        Ok(found.map_err(unavailable)?.map(Vec::from))
+    }
+
+    fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
+        let key = [self.prefix, key].concat();
+        let written = match value {
+            Some(value) => self.state.put(INDEX, &key, value, None),
+            None => self.state.remove(INDEX, &key),
+        };
+        written.map_err(unavailable)
+    }
+
+    fn scan(&mut self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>, Error> {
+        let keys = range(&[self.prefix, prefix].concat(), &[self.prefix, from].concat());
+        let (found, _) = self.state.scan(INDEX, &keys, limit, false).map_err(unavailable)?;
+
+        let entry = |(key, value): (Bytes, Bytes)| (key[self.prefix.len()..].to_vec(), Vec::from(value));
+        Ok(found.into_iter().map(entry).collect())
+    }
+}
+
+fn unavailable(error: StateError) -> Error {
+    Error::new(error.0)
+}
