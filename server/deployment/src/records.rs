@@ -25,13 +25,14 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
+use plugin::state::RIGHT_STORE;
 use serde::{Deserialize, Serialize};
 
 use crate::allowance::Allowance;
 use crate::given_time;
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
-use crate::stage::{DEDUPE_STORE, Stage, StateAction};
+use crate::stage::{DEDUPE_STORE, GROUPS_STORE, Stage, StateAction};
 use crate::string_encoded::{StringEncoded, optional_text, text, texts};
 use plugin::descriptor::Descriptor;
 use plugin::host::{Digest, ModuleLimits};
@@ -334,6 +335,8 @@ impl Deployment {
         let state = self.stage.as_ref().and_then(|stage| stage.state.as_ref());
         match state.map(|state| &state.action) {
             Some(StateAction::Dedupe { .. }) => vec![DEDUPE_STORE.to_owned()],
+            Some(StateAction::GroupRows(_)) => vec![GROUPS_STORE.to_owned()],
+            Some(StateAction::JoinRows(_)) => vec![RIGHT_STORE.to_owned()],
             _ => self.operation.stores(module),
         }
     }

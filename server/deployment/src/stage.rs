@@ -26,6 +26,8 @@ use plugin::output::{Output, OutputRow};
 
 /// The store of a `dedupe` step.
 pub const DEDUPE_STORE: &str = "kept";
+/// The store of an aggregate of a table that has its results.
+pub const GROUPS_STORE: &str = "groups";
 /// The header that holds a record's own key while its id is the key.
 pub const DEDUPE_KEY_HEADER: &str = "dedupe.key";
 /// Begins the reason to reject a record for its event time, which belongs to no step.

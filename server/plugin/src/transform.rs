@@ -3,7 +3,7 @@
 use crate::batch::Batch;
 use crate::error::{CallError, Rejection};
 use crate::output::Output;
-use crate::state::{SharedState, Timer};
+use crate::state::{SharedState, StatePage, Timer};
 
 /// Maps each row to zero or more rows. The caller discards the output and the state changes of a failed call.
 pub trait Transform: Send {
@@ -36,6 +36,14 @@ pub trait Transform: Send {
     /// would now make fewer results.
     fn resize_calls(&mut self, _has_failed: bool) -> bool {
         false
+    }
+
+    /// Makes the values of a page of one store readable, for a query. It must not write.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    fn render(&mut self, _store: &str, _page: &mut StatePage, _state: &SharedState) -> Result<(), CallError> {
+        Ok(())
     }
 
     /// Handles timers that the plugin has set. Its rows have no origin.

@@ -238,6 +238,12 @@ def the_examples_of_windows_joins_and_state_queries_give_results():
 
 
 @case
+def the_example_of_rows_that_change_gives_its_results():
+    with reader() as shell, Page("docs/processing/changing-rows.md", shell) as page:
+        page.run_all()
+
+
+@case
 def the_examples_of_validators_serdes_and_partitioners_need_no_files():
     with reader() as shell:
         for name in ("docs/processing/validators.md", "docs/processing/topic-plugins.md"):

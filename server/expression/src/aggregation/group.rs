@@ -90,7 +90,7 @@ impl Group {
         self.rows == 0
     }
 
-    /// What the rows add up to. It is complete only after a [change](Group::replace).
+    /// What the rows add up to. It is complete only after a [change](Group::replace), or after [`Group::complete`].
     #[must_use]
     pub fn total(&self) -> &Accumulator {
         &self.total
@@ -144,6 +144,11 @@ impl Group {
             }
         }
         Ok(())
+    }
+
+    /// Reads the lists that were too long to be stored with the group.
+    pub fn complete(&mut self, index: &mut dyn Index) -> Result<(), Error> {
+        self.replace(&[], None, None, index)
     }
 
     /// All are empty for a row that is absent.

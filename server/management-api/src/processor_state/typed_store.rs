@@ -22,10 +22,12 @@ pub(super) struct TypedStore<'a> {
 }
 
 impl<'a> TypedStore<'a> {
-    /// `None` if the stores are plain. Those of a transform always are, because it chooses their keys.
+    /// `None` if the stores are plain. Those of a module or of `dedupe` always are, because it chooses their keys.
     pub(super) fn of(gateway: &'a Gateway, name: &'a ProcessorName, partition: PartitionIndex) -> Option<Self> {
         let deployment = gateway.plugins.processor(name)?.deployment;
-        if !deployment.stage.as_ref()?.stores_typed_keys || matches!(deployment.operation.kind(), Kind::Transform) {
+        let stage = deployment.stage.as_ref()?;
+        let chooses_keys = matches!(deployment.operation.kind(), Kind::Transform) && !stage.has_rows_in_state();
+        if !stage.stores_typed_keys || chooses_keys {
             return None;
         }
 

@@ -411,6 +411,17 @@ impl Operator for Transforming {
     }
 
     fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
-        stores::page(&self.core, query)
+        let mut page = stores::page(&self.core, query)?;
+
+        let stores = Arc::new(Mutex::new(Stores::borrow(&mut self.core)));
+        let rendered = self
+            .plugin
+            .render(&query.store, &mut page, &(stores.clone() as SharedState));
+        stores
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .give_back(&mut self.core)?;
+        rendered?;
+        Ok(page)
     }
 }

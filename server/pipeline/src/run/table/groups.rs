@@ -11,17 +11,17 @@ use std::collections::btree_map::Entry;
 use std::sync::PoisonError;
 
 use bytes::{Buf, Bytes};
+use deployment::stage::GROUPS_STORE;
 use deployment::typed_keys::unquoted;
 use expression::{Accumulator, Aggregator, Error, Group, Index, Payload, Record};
 use model::{Offset, Timestamp};
-use plugin::state::{SharedState, State, StateError};
+use plugin::state::{SharedState, State, StateEntry, StateError, StatePage};
 use plugin::{Batch, CallError, Output, OutputRow, Rejection, Row, Transform};
 use sha2::{Digest as _, Sha256};
 
 use super::{Failure, id_of, prefix, range};
 use crate::run::{Label, record_of};
 
-const GROUPS: &str = "groups";
 const MEMBERS: &str = "members";
 const INDEX: &str = "index";
 
@@ -72,18 +72,18 @@ impl Groups {
 
         for (key, Open { group, time }) in open {
             if group.is_empty() {
-                state.remove(GROUPS, key)?;
+                state.remove(GROUPS_STORE, key)?;
                 continue;
             }
             let mut stored = time.millis().to_be_bytes().to_vec();
             group.write(&mut stored);
-            state.put(GROUPS, key, &stored, None)?;
+            state.put(GROUPS_STORE, key, &stored, None)?;
         }
         Ok(rejections)
     }
 
     fn read(&self, key: &[u8], state: &mut dyn State) -> Result<Open, Failure> {
-        let mut stored = state.get(GROUPS, key)?;
+        let mut stored = state.get(GROUPS_STORE, key)?;
         let time_ms = match &mut stored {
             Some(stored) => stored.try_get_i64().map_err(|_| Failure::Damaged)?,
             None => 0,
@@ -105,7 +105,7 @@ impl Groups {
         output: &mut Output,
     ) -> Result<Option<String>, Failure> {
         let id = id_of(Some(key), row.headers()).ok_or(Failure::Damaged)?;
-        let plain = self.has_typed_keys.then(|| unquoted(key)).flatten();
+        let plain = self.unquoted(key);
         let plain = plain.as_deref().unwrap_or(key);
         let (new, flaw) = match self.evaluate(row, plain, &id, &open.group) {
             Ok(new) => (new, None),
@@ -161,15 +161,37 @@ impl Groups {
         Ok(Some(stored))
     }
 
+    /// The key that the fields see, if it differs from the stored one.
+    fn unquoted(&self, key: &[u8]) -> Option<Bytes> {
+        self.has_typed_keys.then(|| unquoted(key)).flatten()
+    }
+
+    /// Replaces a stored group with its result. A field that fails is null.
+    fn show(&self, entry: &mut StateEntry, state: &mut dyn State) -> Result<(), Failure> {
+        let Open { mut group, time } = self.read(&entry.key, state)?;
+        let prefix = prefix(&entry.key);
+        group.complete(&mut GroupIndex { prefix: &prefix, state })?;
+
+        let plain = self.unquoted(&entry.key);
+        let (value, _) = self.fields_of(plain.as_deref().unwrap_or(&entry.key), &group);
+        entry.value = Some(value.into());
+        entry.timestamp = Some(time);
+        Ok(())
+    }
+
+    fn fields_of(&self, key: &[u8], group: &Group) -> (Vec<u8>, Option<Error>) {
+        let mut total = Vec::new();
+        group.total().write(&mut total);
+        self.fields.result(&total, key, [Timestamp::default(); 2])
+    }
+
     /// `None` for a group without rows.
     fn result(&self, key: &[u8], group: &Group) -> Result<Option<Bytes>, String> {
         if group.is_empty() {
             return Ok(None);
         }
 
-        let mut total = Vec::new();
-        group.total().write(&mut total);
-        match self.fields.result(&total, key, [Timestamp::default(); 2]) {
+        match self.fields_of(key, group) {
             (value, None) => Ok(Some(value.into())),
             (value, Some(error)) => Err(format!(
                 "{error}; the result so far is {}",
@@ -189,6 +211,15 @@ impl Transform for Groups {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
         let taken = self.take_all(rows, &mut *state, output);
         taken.map_err(|failure| failure.blamed_on(self.label))
+    }
+
+    fn render(&mut self, store: &str, page: &mut StatePage, state: &SharedState) -> Result<(), CallError> {
+        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        for entry in page.entries.iter_mut().filter(|_| store == GROUPS_STORE) {
+            let shown = self.show(entry, &mut *state);
+            shown.map_err(|failure| failure.blamed_on(self.label))?;
+        }
+        Ok(())
     }
 
     fn inherits_headers(&self) -> bool {

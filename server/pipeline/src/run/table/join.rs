@@ -19,7 +19,7 @@ use deployment::typed_keys::value_before_join;
 use expression::{Budget, Payload};
 use model::Timestamp;
 use plugin::error::lossy;
-use plugin::state::{Clock, KeyRange, LEFT_STORE, RIGHT_STORE, SharedState, State, Timer};
+use plugin::state::{Clock, KeyRange, LEFT_STORE, RIGHT_STORE, SharedState, State, StatePage, Timer};
 use plugin::{Batch, CallError, Header, Output, OutputRow, Rejection, Row, Transform};
 
 use super::{CHANGE, Change, ChangeKind, Failure, KEY, KEY_BYTES_MAX, find, headers_without, id_of, prefix, range};
@@ -126,6 +126,16 @@ impl Transform for Partners {
 
     fn on_timers(&mut self, _timers: &[Timer], state: &SharedState, output: &mut Output) -> Result<(), CallError> {
         self.call(state, output, |call| call.answer_owed())
+    }
+
+    fn render(&mut self, store: &str, page: &mut StatePage, _state: &SharedState) -> Result<(), CallError> {
+        for entry in page.entries.iter_mut().filter(|_| store == RIGHT_STORE) {
+            let right = entry.value.take().and_then(Right::read);
+            let right = right.ok_or_else(|| Failure::Damaged.blamed_on(self.label))?;
+            entry.value = Some(right.value);
+            entry.timestamp = Some(right.time);
+        }
+        Ok(())
     }
 
     fn inherits_headers(&self) -> bool {

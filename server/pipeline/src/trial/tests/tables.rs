@@ -150,6 +150,36 @@ fn one_change_gives_one_result_for_each_group_that_it_touches() {
 }
 
 #[test]
+fn a_query_gives_the_results_of_the_groups_and_the_right_rows_of_a_join() {
+    let mut run = Run::of(&[
+        "- table: {}",
+        "- join: { topic: right, on: value.to, as: found }",
+        "- key: value.to",
+        "- aggregate: { window: { type: global }, fields: { of: key, rows: 'size(top(9, 1, value.found))' } }",
+    ]);
+    let long = json!("x".repeat(10_000));
+    run.change("right", "7", long.clone());
+    for id in ["a", "b", "c"] {
+        run.change("in", id, json!({ "to": 7 }));
+    }
+
+    let names = Vec::from_iter(run.trial.tasks().map(|(name, _)| name.to_string()));
+    for (name, store, expected) in [
+        ("p0.aggregate", "groups", json!({ "of": "7", "rows": 3 })),
+        ("p0.join", "right", long),
+    ] {
+        let task = names.iter().position(|other| other == name).unwrap();
+        let page = run.trial.query(task, &StateQuery::all(store, 10)).unwrap();
+        let entries = Vec::from_iter(
+            page.entries
+                .iter()
+                .map(|entry| (&entry.key[..], text(entry.value.as_deref()))),
+        );
+        assert_eq!(entries, [(&b"7"[..], Some(expected.to_string()))]);
+    }
+}
+
+#[test]
 fn a_filter_deletes_only_a_row_that_has_passed_it() {
     let mut run = Run::of(&["- table:", "- filter: value > 0"]);
 

@@ -1,0 +1,307 @@
+"""Pipelines over rows that change end with the answer for the current rows, also with scripts, schemas, serdes and kills.
+
+The scenarios with large tables print their figures, and need the release build.
+"""
+
+import collections
+import random
+
+from tests.bench.measure import cpu_seconds
+from tests.cluster.memory import expect_growth_below, resident_mib, start_node
+from tests.cluster.pipeline_results import on_nodes, on_two_workers
+from tests.cluster.schema_processing import register_text_field, values, write
+from tests.cluster.steps.pipeline_cases import Record
+from tests.cluster.steps.pipelines import RESULT_SECONDS_MAX, Pipelines, total
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.workers import avro_bytes
+from tests.harness.cluster import until, until_equal
+
+TOPICS = """
+topics:
+  orders: { partitions: PARTITIONS, configs: { cleanup.policy: compact } }
+  customers: { partitions: 1, configs: { cleanup.policy: compact } }
+pipelines:
+"""
+TOTALS = """
+  totals:
+    from: orders
+    steps:
+      - table: {}
+      - filter: value.amount > 10
+      - join: { topic: customers, on: value.customer, as: buyer }
+      - key: value.buyer.country
+      - aggregate:
+          window: { type: global }
+          fields:
+            orders: count()
+            amount: sum(value.amount)
+            largest: top(3, value.amount, value.amount)
+    to: totals
+"""
+SCRIPTED = """
+  scripted:
+    from: orders
+    steps:
+      - table: {}
+      - script:
+          name: before
+          call_time: 1s
+          code: |
+            export default ({ value }) => {
+              while (value === "loop");
+              if (value === "throw") throw new Error("refused");
+              if (value !== "drop") return value;
+            };
+      - aggregate: { window: { type: global }, fields: { word: max(value) } }
+      - script:
+          name: after
+          call_time: 1s
+          code: |
+            export default ({ value: { word } }) => {
+              while (word === "loop later");
+              if (word === "throw later") throw new Error("refused");
+              if (word !== "drop later") return word;
+            };
+    to: scripted
+"""
+GROUPED = """
+  grouped:
+    from: orders
+    steps:
+      - table: {}
+      - key: '"all"'
+      - aggregate:
+          window: { type: global }
+          fields:
+            orders: count()
+            amount: sum(value.amount)
+            highest: max(value.amount)
+            largest: top(3, value.amount, value.amount)
+    to: grouped
+"""
+JOINED = """
+  joined:
+    from: orders
+    steps:
+      - table: {}
+      - join: { topic: customers, on: value.customer, as: buyer }
+      - key: value.buyer.country
+      - aggregate: { window: { type: global }, fields: { orders: count(), letters: sum(size(value.buyer.notes)) } }
+    to: joined
+"""
+COUNTRIES = ["BR", "DE", "JP", "KE"]
+WRITE_RECORDS_MAX = 50_000
+
+
+def apply(pipelines, text, partitions=1):
+    return pipelines.apply(TOPICS.replace("PARTITIONS", str(partitions)) + text)
+
+
+def send(pipelines, topic, rows, partitions=1):
+    """Takes pairs of a number and a value."""
+    records = [Record(topic, key % partitions, str(key), value) for key, value in rows]
+    for start in range(0, len(records), WRITE_RECORDS_MAX):
+        pipelines.writer.write(records[start : start + WRITE_RECORDS_MAX])
+
+
+def expect_table(pipelines, name, expected):
+    def table(reader):
+        reader.poll()
+        return {key: value for key, value in {key: value for key, value, _ in reader.records[name]}.items() if value is not None}
+
+    with pipelines.reader([name]) as reader:
+        until(lambda: table(reader), f"{name} has {expected}", lambda found: found == expected, RESULT_SECONDS_MAX)
+    status = pipelines.settle(name)
+    with pipelines.reader([name]) as reader:
+        reader.read_to_end()
+        equal(expected, table(reader), f"the table in {name} at rest")
+    return status
+
+
+def totals_of(orders, customers):
+    amounts = collections.defaultdict(list)
+    for order in orders.values():
+        if order and order["amount"] > 10 and customers.get(order["customer"]):
+            amounts[customers[order["customer"]]["country"]].append(order["amount"])
+    return {key: {"orders": len(found), "amount": sum(found), "largest": sorted(found)[::-1][:3]} for key, found in amounts.items()}
+
+
+def random_changes(pipelines, interruptions):
+    dice, orders, customers = random.Random(1), {}, {}
+    apply(pipelines, TOTALS, partitions=3)
+
+    for interrupt in [*interruptions, lambda: None]:
+        for topic, table, ids, row in (
+            ("orders", orders, 300, lambda: {"customer": dice.choice([None, *range(22)]), "amount": dice.randrange(100)}),
+            ("customers", customers, 20, lambda: {"country": dice.choice(COUNTRIES)}),
+        ):
+            changes = [(dice.randrange(ids), row() if dice.random() < 0.8 else None) for _ in range(5 * ids)]
+            send(pipelines, topic, changes, partitions=3 if topic == "orders" else 1)
+            table.update(changes)
+        interrupt()
+
+    expected = totals_of(orders, customers)
+    status = expect_table(pipelines, "totals", expected)
+    equal((0, []), (total(status, "rejected"), status["faults"]), "the dead letters and the faults")
+    processors = [processor["name"].removeprefix("totals.") for processor in status["processors"]]
+    equal(["table", "join.right", "join", "join.rows", "aggregate"], processors, "the processors, upstream first")
+
+    [entry] = pipelines.api("GET", "processors/totals.aggregate/state?key=DE")["entries"]
+    equal(expected["DE"], entry["value"], "the state of a group")
+
+
+def restart(cluster, victim):
+    def interrupt():
+        victim.kill()
+        cluster.start()
+        victim.wait_caught_up()
+
+    return interrupt
+
+
+@scenario
+def a_join_and_an_aggregate_equal_the_current_rows_after_a_kill(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    random_changes(pipelines, [restart(cluster, cluster.brokers[0])])
+
+
+@extended_scenario
+def a_join_and_an_aggregate_equal_the_current_rows_on_three_nodes(cluster, _admin):
+    pipelines = on_nodes(cluster, 3)
+    random_changes(pipelines, [restart(cluster, victim) for victim in cluster.brokers])
+
+
+@extended_scenario
+def a_join_and_an_aggregate_equal_the_current_rows_on_workers(cluster, _admin):
+    with on_two_workers(cluster) as pipelines:
+        first, _ = cluster.workers
+        random_changes(pipelines, [first.kill, first.start])
+
+
+@scenario
+def a_row_is_deleted_if_a_script_drops_it_throws_or_never_returns(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    apply(pipelines, SCRIPTED)
+    words = ["kept", "drop", "throw", "loop", "drop later", "throw later", "loop later"]
+
+    send(pipelines, "orders", [(key, "first") for key in range(len(words))])
+    expect_table(pipelines, "scripted", {str(key): "first" for key in range(len(words))})
+
+    send(pipelines, "orders", enumerate(words))
+    status = expect_table(pipelines, "scripted", {"0": "kept"})
+    equal([[0, 0], [1, 2], [0, 0], [1, 2]], [[step["dropped"], step["rejected"]] for step in status["steps"]], "the counts")
+
+
+@scenario
+def a_plan_names_the_line_to_add_where_a_compacted_topic_is_summed(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    without_table = GROUPED.replace("      - table: {}\n", "")
+    text = TOPICS.replace("PARTITIONS", "1")
+
+    contains(pipelines.command("plan", pipelines.save(text + without_table)), "orders is compacted", "add `- table: {}` before line 10")
+    for quiet in (text + GROUPED, text.replace("compact", "delete") + without_table):
+        assert "compacted" not in pipelines.command("plan", pipelines.save(quiet))
+
+
+@scenario
+def a_filtered_table_keeps_the_bytes_of_its_schema(cluster, admin):
+    [node] = cluster.form(combined=1)
+    schema_id = register_text_field(node, "orders-value", "item")
+    admin.create("orders", [node.id])
+    write(node, "orders", *(avro_bytes(schema_id, item) for item in ("tea", "salt")))
+
+    steps = [{"key": "value.item"}, {"table": {}}, {"filter": 'value.item != "salt"'}]
+    node.api("PUT", "pipelines/kept", {"from": "orders", "steps": steps, "to": "kept"})
+    until_equal([avro_bytes(schema_id, "tea")], lambda: values(node, "kept"), "the results")
+
+
+@scenario
+def ids_and_groups_keep_their_types_for_a_key_serde(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    for topic in ("orders", "customers", "rows", "counts"):
+        pipelines.api("POST", "topics", {"name": topic, "partitions": 2})
+        pipelines.command("wasm", "bind", topic, "--key-serde", "json-binary-serde")
+
+    joined = [{"table": {}}, {"join": {"topic": "customers", "on": "value.customer", "as": "zip"}}]
+    counted = [{"key": "value.zip"}, {"aggregate": {"window": {"type": "global"}, "fields": {"orders": "count()"}}}]
+    for name, steps in (("rows", [*joined, {"map": "value.zip"}]), ("counts", joined + counted)):
+        pipelines.api("PUT", f"pipelines/{name}", {"from": "orders", "steps": steps, "to": name})
+
+    for topic, rows in (("customers", [(1, "01067"), ("2", 80331)]), ("orders", [(7, {"customer": "1"}), ("8", {"customer": 2})])):
+        pipelines.api("POST", f"topics/{topic}/records", {"records": [{"key": key, "value": value} for key, value in rows]})
+
+    def table(topic):
+        records = pipelines.api("GET", f"topics/{topic}/records?from=earliest")["records"]
+        return {record["key"]: record["value"] for record in records}
+
+    until_equal({7: "01067", "8": 80331}, lambda: table("rows"), "the joined rows")
+    until_equal({"01067": {"orders": 1}, 80331: {"orders": 1}}, lambda: table("counts"), "the groups")
+
+
+def expect_state(pipelines, name, key, expected):
+    """Reading all results would take longer than making them."""
+
+    def value():
+        entries = pipelines.api("GET", f"processors/{name}.aggregate/state?key={key}")["entries"]
+        return entries[0]["value"] if entries else None
+
+    pipelines.settle(name)
+    equal(expected, value(), f"the result of {key} once the lag is 0")
+
+
+def cost_of_changes(cluster, rows):
+    """Returns the node's CPU microseconds for each change: of any row, and of the row that has the maximum."""
+    changes = 300_000
+    pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: cluster.brokers[0])
+    process_id = cluster.brokers[0].process.pid
+    dice, amounts = random.Random(1), {}
+
+    def change(pairs):
+        amounts.update(pairs)
+        before = cpu_seconds(process_id)
+        send(pipelines, "orders", [(key, {"amount": amount}) for key, amount in pairs])
+        pipelines.settle("grouped")
+        used = cpu_seconds(process_id) - before
+
+        largest = sorted(amounts.values())[::-1][:3]
+        expected = {"orders": rows, "amount": sum(amounts.values()), "highest": largest[0], "largest": largest}
+        expect_state(pipelines, "grouped", "all", expected)
+        return used / len(pairs) * 1e6
+
+    apply(pipelines, GROUPED)
+    change([(key, dice.randrange(10**9)) for key in range(rows)])
+    of_any = change([(dice.randrange(rows), dice.randrange(10**9)) for _ in range(changes)])
+    descending = sorted(amounts, key=amounts.get, reverse=True)
+    of_highest = change([(descending[number % rows], -number - 1) for number in range(changes)])
+
+    pipelines.api("DELETE", "pipelines/grouped")
+    pipelines.api("DELETE", "topics/grouped")
+    pipelines.api("DELETE", "topics/orders")
+    return of_any, of_highest
+
+
+@extended_scenario
+def a_change_in_a_group_of_a_million_rows_and_in_one_of_a_thousand(cluster, _admin):
+    on_nodes(cluster, 1)
+    small, large = (cost_of_changes(cluster, rows) for rows in (1000, 1_000_000))
+    for row, of_small, of_large in zip(("any row", "the row with the maximum"), small, large, strict=True):
+        print(f"a change of {row} takes {of_small:.1f} and {of_large:.1f} CPU microseconds: {of_large / of_small:.2f} times as much")
+
+
+@extended_scenario
+def a_changed_row_with_100_000_partners_stays_within_the_memory_budget(cluster, _admin):
+    """Its results have 1 GB."""
+    rows, budget_mib, letters = 100_000, 256, 10_000
+    node, _ = start_node(cluster, budget_mib)
+    pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: node)
+    apply(pipelines, JOINED)
+    before = resident_mib(node)
+
+    send(pipelines, "customers", [(1, {"country": "DE", "notes": ""})])
+    send(pipelines, "orders", [(key, {"customer": 1}) for key in range(rows)])
+    expect_state(pipelines, "joined", "DE", {"orders": rows, "letters": 0})
+
+    send(pipelines, "customers", [(1, {"country": "FR", "notes": "x" * letters})])
+    expect_state(pipelines, "joined", "FR", {"orders": rows, "letters": rows * letters})
+    expect_state(pipelines, "joined", "DE", None)
+    expect_growth_below(budget_mib, node, before)
