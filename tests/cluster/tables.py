@@ -45,20 +45,18 @@ SCRIPTED = """
       - table: {}
       - script:
           name: before
-          call_time: 1s
           code: |
             export default ({ value }) => {
-              while (value === "loop");
+              if (value === "hoard") new Uint8Array(500 << 20);
               if (value === "throw") throw new Error("refused");
               if (value !== "drop") return value;
             };
       - aggregate: { window: { type: global }, fields: { word: max(value) } }
       - script:
           name: after
-          call_time: 1s
           code: |
             export default ({ value: { word } }) => {
-              while (word === "loop later");
+              if (word === "hoard later") new Uint8Array(500 << 20);
               if (word === "throw later") throw new Error("refused");
               if (word !== "drop later") return word;
             };
@@ -179,10 +177,10 @@ def a_join_and_an_aggregate_equal_the_current_rows_on_workers(cluster, _admin):
 
 
 @scenario
-def a_row_is_deleted_if_a_script_drops_it_throws_or_never_returns(cluster, _admin):
+def a_row_is_deleted_if_a_script_drops_it_throws_or_runs_out_of_memory(cluster, _admin):
     pipelines = on_nodes(cluster, 1)
     apply(pipelines, SCRIPTED)
-    words = ["kept", "drop", "throw", "loop", "drop later", "throw later", "loop later"]
+    words = ["kept", "drop", "throw", "hoard", "drop later", "throw later", "hoard later"]
 
     send(pipelines, "orders", [(key, "first") for key in range(len(words))])
     expect_table(pipelines, "scripted", {str(key): "first" for key in range(len(words))})
@@ -190,6 +188,8 @@ def a_row_is_deleted_if_a_script_drops_it_throws_or_never_returns(cluster, _admi
     send(pipelines, "orders", enumerate(words))
     status = expect_table(pipelines, "scripted", {"0": "kept"})
     equal([[0, 0], [1, 2], [0, 0], [1, 2]], [[step["dropped"], step["rejected"]] for step in status["steps"]], "the counts")
+    for name in ("table", "aggregate"):
+        assert pipelines.api("GET", f"processors/scripted.{name}/status")["tasks"][0]["traps"] > 0
 
 
 @scenario
