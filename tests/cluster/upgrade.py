@@ -217,6 +217,8 @@ def new_plugin_features(node):
     return [
         ("imports WASI", "POST", "modules", script.read_bytes()),
         ("scripts", "PUT", "pipelines/script", pipeline("plain", "ones", script="() => 1")),
+        ("step `table`", "PUT", "pipelines/rows", pipeline("plain", "rows", table={})),
+        ("function `sum`", "PUT", "pipelines/sums", pipeline("plain", "sums", map="value.sum()")),
         ("call time", "PUT", "pipelines/limits", pipeline("plain", "limited", wasm=module | {"memory": "128MiB"})),
         ("call time", "PUT", "processors/route", processor | {"call_time_ms": 500}),
         ("topic packed", "PUT", "processors/route", processor | {"topic_plugins": True}),

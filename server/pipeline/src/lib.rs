@@ -13,6 +13,7 @@ pub mod compile;
 pub mod duration;
 pub mod file;
 pub mod plan;
+pub mod release;
 pub mod run;
 pub mod size;
 pub mod trial;

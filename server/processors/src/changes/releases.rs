@@ -18,6 +18,8 @@ pub(super) enum Unsupported {
     Script,
     #[error("cannot load module {0}, which is a script or imports WASI")]
     Module(String),
+    #[error("does not have {0}")]
+    PipelinePart(String),
     #[error("ignores the call time and the memory that are set for a module")]
     Limits,
     #[error("ignores the serdes and the partitioner of topic {0} in pipelines and processors")]
@@ -34,6 +36,10 @@ pub(super) fn check_module(plugins: &Plugins, module: &dyn Module) -> Result<(),
 pub(crate) async fn check_deployment(plugins: &Plugins, deployment: &Deployment) -> Result<(), Error> {
     if sets_limits(deployment) {
         refuse_if_outdated(plugins, Unsupported::Limits)?;
+    }
+
+    if let Some(part) = deployment.stage.as_ref().and_then(pipeline::release::newer_part) {
+        refuse_if_outdated(plugins, Unsupported::PipelinePart(part))?;
     }
 
     if deployment.topic_plugins == Some(true)
