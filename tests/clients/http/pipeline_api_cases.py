@@ -491,6 +491,15 @@ def shown(samples):
 
 
 @case
+def a_preview_shows_the_headers_that_a_step_sets():
+    text = json.dumps({"from": topic(1), "steps": [{"headers": {"tenant": "value.tenant"}}], "to": new_name()})
+    found = preview(text, records=[{"value": '{"tenant":"eu"}'}])
+
+    assert found["input"][0]["headers"] == [], found
+    assert found["steps"][0]["records"][0]["headers"] == [{"name": "tenant", "value": "eu"}], found
+
+
+@case
 def a_preview_shows_the_records_after_each_step_and_changes_nothing():
     name, kept = new_name(), {"retention.ms": "-1"}
     orders, users, rates = topic(2, **kept), topic(2, **{"cleanup.policy": "compact"}), topic(3, **kept)

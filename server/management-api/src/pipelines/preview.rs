@@ -18,7 +18,7 @@ use gateway::routes::parameters::Caller;
 use model::Timestamp;
 use pipeline::trial::TopicRecord;
 use pipeline::trial::preview::{RECORDS_MAX, StepPreview};
-use plugin::Digest;
+use plugin::{Digest, Header};
 use processors::PipelineDraft;
 use security::Operation;
 use serde::{Deserialize, Serialize};
@@ -107,8 +107,17 @@ pub(crate) struct PreviewRecord {
     #[schema(required)]
     value: Option<String>,
     timestamp_ms: i64,
+    headers: Vec<PreviewHeader>,
     #[schema(required)]
     window: Option<PreviewWindow>,
+}
+
+/// A header as text.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PreviewHeader {
+    name: String,
+    #[schema(required)]
+    value: Option<String>,
 }
 
 /// The window of a result.
@@ -219,7 +228,13 @@ impl PreviewStep {
 impl PreviewRecord {
     fn show(record: &TopicRecord) -> Self {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let header = |header: &Header| PreviewHeader {
+            name: header.name.to_string(),
+            value: header.value.as_deref().map(text),
+        };
+
         PreviewRecord {
+            headers: record.headers.iter().map(header).collect(),
             key: record.key.as_deref().map(text),
             value: record.value.as_deref().map(text),
             timestamp_ms: record.timestamp.millis(),
