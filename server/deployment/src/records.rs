@@ -337,6 +337,7 @@ impl Deployment {
             Some(StateAction::Dedupe { .. }) => vec![DEDUPE_STORE.to_owned()],
             Some(StateAction::GroupRows(_)) => vec![GROUPS_STORE.to_owned()],
             Some(StateAction::JoinRows(_)) => vec![RIGHT_STORE.to_owned()],
+            Some(StateAction::Sort { .. }) => Vec::new(),
             _ => self.operation.stores(module),
         }
     }

@@ -201,6 +201,10 @@ pub enum StateAction {
     Dedupe {
         within_ms: i64,
     },
+    /// Holds each record until stream time is this far beyond its event time.
+    Sort {
+        grace_ms: i64,
+    },
     /// Adds the right side's value to the left side's as this field.
     Join {
         field: String,
@@ -318,6 +322,7 @@ impl StateStep {
             StateAction::Module if self.is_script => "script",
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
+            StateAction::Sort { .. } => "sort",
             StateAction::Join { .. } | StateAction::JoinRows(_) => "join",
         }
     }

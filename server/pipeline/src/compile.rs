@@ -148,6 +148,7 @@ impl Compiler<'_> {
                 self.open.push(index, Action::PrepareDedupe(by.clone()));
                 State::new(StateAction::Dedupe { within_ms: *within_ms }, Operation::default())
             }
+            Body::Sort { grace_ms } => State::new(StateAction::Sort { grace_ms: *grace_ms }, Operation::default()),
             Body::Aggregate { operation, aggregator } => {
                 self.open.push(index, Action::PrepareAggregate);
                 State::of_aggregate(operation, aggregator)
@@ -169,7 +170,11 @@ impl Compiler<'_> {
     fn add_state(&mut self, index: u16, name: &str, is_script: bool, state: State<'_>) {
         let pipeline = self.pipeline;
         if self.open.stage.state.is_none() {
-            self.open.deployment.max_future_ms = max_future_ms(pipeline, state.operation.grace_ms());
+            let grace_ms = match state.action {
+                StateAction::Sort { grace_ms } => grace_ms,
+                _ => state.operation.grace_ms(),
+            };
+            self.open.deployment.max_future_ms = max_future_ms(pipeline, grace_ms);
         }
         if self.needs_repartition {
             self.repartition(name, state.order, state.right);

@@ -236,6 +236,12 @@ impl Findings {
                 self.changes
                     .extend(text.map(|text| text + "; ids that it has forgotten stay forgotten"));
             }
+            (StateAction::Sort { grace_ms: before }, StateAction::Sort { grace_ms: after }) => {
+                let text = change(&format!("`grace` of step {name}"), &shown(*before), &shown(*after));
+                self.changes.extend(
+                    text.map(|text| text + "; waiting records stay, and a time that is already late stays late"),
+                );
+            }
             (StateAction::Join { field: before }, StateAction::Join { field: after }) => {
                 self.changes
                     .extend(change(&format!("`as` of step {name}"), before, after));

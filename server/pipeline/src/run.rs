@@ -191,6 +191,8 @@ pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
             join.clone(),
             has_typed_keys,
         )))),
+        // The task sorts by itself.
+        StateAction::Sort { .. } => Some(Plugin::None),
         StateAction::Module => None,
     })
 }

@@ -42,6 +42,7 @@ mod restore;
 mod row_parts;
 mod schedule;
 mod setback;
+mod sort;
 mod stage;
 mod step;
 mod stepwise;

@@ -51,6 +51,9 @@ pub(crate) enum Body {
         by: Template,
         within_ms: i64,
     },
+    Sort {
+        grace_ms: i64,
+    },
     Aggregate {
         operation: Operation,
         aggregator: Aggregator,

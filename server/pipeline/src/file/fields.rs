@@ -145,7 +145,9 @@ impl Pipeline {
                 | Body::Table => {
                     continue;
                 }
-                Body::Stateless(Action::FilterWithoutTombstones(_) | Action::Headers(_)) => continue,
+                Body::Stateless(Action::FilterWithoutTombstones(_) | Action::Headers(_)) | Body::Sort { .. } => {
+                    continue;
+                }
                 Body::Stateless(Action::SetPaths(fields)) => {
                     uses.extend(fields.iter().map(|(path, _)| FieldUse {
                         path: path.iter().map(|name| (name.clone(), true)).collect(),
@@ -177,7 +179,7 @@ fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
         }
         Body::Stateless(Action::Route(branches)) => branches.iter().for_each(|it| add_source(&it.when, read)),
         Body::Stateless(Action::Key(template)) | Body::Dedupe { by: template, .. } => add_template(template, read),
-        Body::Stateless(Action::Remove(_) | Action::RemovePaths(_)) | Body::Table => {}
+        Body::Stateless(Action::Remove(_) | Action::RemovePaths(_)) | Body::Sort { .. } | Body::Table => {}
         Body::Stateless(Action::Headers(headers)) => {
             headers.iter().for_each(|(_, template)| add_template(template, read));
         }

@@ -91,6 +91,9 @@ fn outdated_rows(steps: &[Step]) -> Vec<FileError> {
                 Body::Stateless(Action::Filter(_) | Action::FilterWithoutTombstones(_)) => {
                     "a row that no longer passes would keep its earlier value; delete it with `map: \"CONDITION ? value : null\"`"
                 }
+                Body::Sort { .. } => {
+                    "a late change of a row would be left out, and the row would keep its earlier value"
+                }
                 Body::Wasm(_) if step.is_script() => {
                     "a row for which it returns nothing would keep its earlier value; use `map`, or run the script in another pipeline and return null to delete a row"
                 }
@@ -226,6 +229,10 @@ pub(super) fn warnings(pipeline: &Pipeline) -> Vec<String> {
                      later record or for `millstream pipeline close-windows {}`", pipeline.name
                 ));
             }
+            Body::Sort { .. } if never_idles => warnings.push(format!(
+                "step {name} holds records back and the pipeline has no `idle_after`, so the last ones wait for a later \
+                 record or for `millstream pipeline close-windows {}`", pipeline.name
+            )),
             Body::Join(join) => warnings.extend(join_warnings(pipeline, name, join)),
             Body::Stateless(_) if index < events.len() => warnings.extend(tombstone_warning(step)),
             _ => {}

@@ -29,6 +29,7 @@ pub(super) const KINDS: &[&str] = &[
     "explode",
     "route",
     "dedupe",
+    "sort",
     "aggregate",
     "lookup",
     "join",
@@ -39,6 +40,7 @@ pub(super) const KINDS: &[&str] = &[
 pub(super) const EXPLODE_FIELDS: &[&str] = &["items", "as"];
 pub(super) const ROUTE_FIELDS: &[&str] = &["when", "to"];
 pub(super) const DEDUPE_FIELDS: &[&str] = &["name", "by", "within"];
+pub(super) const SORT_FIELDS: &[&str] = &["name", "grace"];
 pub(super) const AGGREGATE_FIELDS: &[&str] = &[
     "name",
     "window",
@@ -153,6 +155,7 @@ impl Reader<'_> {
         let (node, mut parts) = (&entry.value, Parts::default());
         let body = match kind {
             "dedupe" => self.dedupe(node, &mut parts),
+            "sort" => self.sort(node, &mut parts),
             "aggregate" => self.aggregate(node, &mut parts),
             "join" => self.join(node, &mut parts),
             "table" => self.table(node, &mut parts),
@@ -240,6 +243,13 @@ impl Reader<'_> {
             by: by?,
             within_ms: within?,
         })
+    }
+
+    fn sort(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
+        self.scope.has_position = false;
+        let fields = self.named_fields(node, "`sort`", SORT_FIELDS, parts)?;
+        let grace_ms = self.length(&fields, "grace")?;
+        Some(Body::Sort { grace_ms })
     }
 
     fn aggregate(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {

@@ -21,6 +21,7 @@ pub(super) fn of_step(step: &Step) -> String {
         }
         Body::Wasm(module) => of_module(module),
         Body::Dedupe { by, within_ms } => format!("by {} within {}", of_template(by), shown(*within_ms)),
+        Body::Sort { grace_ms } => format!("by event time, with grace {}", shown(*grace_ms)),
         Body::Aggregate { operation, aggregator } => {
             let results = match aggregator {
                 Aggregator::Fields(fields) => listed(fields.iter().map(|(name, _)| name.clone())),

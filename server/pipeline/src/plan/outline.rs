@@ -121,6 +121,7 @@ impl State<'_> {
             StateAction::Module if self.step.is_script => "script",
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
+            StateAction::Sort { .. } => "sort",
             StateAction::Join { .. } => "join",
             StateAction::Rows(RowTarget::Output) => "a table that is written",
             StateAction::Rows(RowTarget::Aggregate) => "a table that is aggregated",

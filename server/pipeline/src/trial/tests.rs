@@ -6,6 +6,7 @@ mod lookups;
 mod naive;
 mod properties;
 mod shapes;
+mod sorting;
 mod tables;
 
 use super::preview::{Preview, RECORDS_MAX, Sample, Sources};

@@ -244,7 +244,7 @@ pub(super) fn processors_filling(table: &TopicName, reader: &Deployment, deploye
 fn finds_records_late(deployment: &Deployment) -> bool {
     let (operation, stage) = (&deployment.operation, deployment.stage.as_ref());
     let action = stage.and_then(|it| it.state.as_ref()).map(|it| &it.action);
-    matches!(action, Some(StateAction::Dedupe { .. }))
+    matches!(action, Some(StateAction::Dedupe { .. } | StateAction::Sort { .. }))
         || matches!(operation.join, Some(JoinSpec::StreamStream { .. }))
         || operation.window.as_ref().is_some_and(|it| *it != WindowSpec::Global {})
 }

@@ -31,9 +31,9 @@ pub(super) enum Table {
     Left = 3,
     /// Like `Left`. With history: key, time.
     Right = 4,
-    /// Offset: the stream rows that wait for table updates.
+    /// Offset: the stream rows that wait for table updates, or the rows of a `sort`.
     Waiting = 5,
-    /// No parts: the greatest event time of a table.
+    /// No parts: the greatest event time of a table, or the floor of a `sort`.
     Time = 6,
     /// Store name, key.
     Stores = 7,

@@ -231,6 +231,19 @@ impl TaskOptions {
         Some(&self.stage.as_ref()?.stage.state.as_ref()?.action)
     }
 
+    /// `None` unless the step with state is a `sort`.
+    pub(crate) fn sort_grace_ms(&self) -> Option<i64> {
+        match self.state_action()? {
+            StateAction::Sort { grace_ms } => Some(*grace_ms),
+            _ => None,
+        }
+    }
+
+    /// Whether it calls a transform, which may set timers.
+    pub(crate) fn runs_transform(&self) -> bool {
+        self.definition == Definition::Transform && self.sort_grace_ms().is_none()
+    }
+
     /// Whether the step with state is a `script`, whose timers only delete state.
     pub(crate) fn runs_script(&self) -> bool {
         let state = self.stage.as_ref().and_then(|options| options.stage.state.as_ref());
@@ -272,6 +285,7 @@ impl TaskOptions {
             Some(StateAction::Module) => self.definition.emit().is_some() || self.definition == Definition::Transform,
             Some(
                 StateAction::Dedupe { .. }
+                | StateAction::Sort { .. }
                 | StateAction::Rows(_)
                 | StateAction::GroupRows(_)
                 | StateAction::JoinRows(_),

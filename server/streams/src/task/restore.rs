@@ -16,6 +16,7 @@ use super::entry_format::Stored;
 use super::idle::Idle;
 use super::operator::{Core, Operator, Plugin};
 use super::schedule::Schedule;
+use super::sort::Sorter;
 use super::stage::{NoState, Staging};
 use super::stepwise::Stepwise;
 use super::transform::Transforming;
@@ -227,6 +228,10 @@ impl Restoration {
 
 /// `None` if the plugin does not fit.
 fn operator(core: Core, plugin: Plugin) -> Option<Box<dyn Operator>> {
+    if let Some(grace_ms) = core.options.sort_grace_ms() {
+        return Some(Box::new(Sorter::new(core, grace_ms)));
+    }
+
     let has_no_state = core.stage.as_deref().is_some_and(|stage| !stage.has_state());
     let plugin = match plugin {
         Plugin::None if has_no_state => Plugin::Transform(Box::new(NoState)),

@@ -111,7 +111,7 @@ impl Staging {
                 Front::Repartition(Sequencer::new(writers, *order, follows_left, start))
             }
         };
-        let outlet = |writer| Outlet::new(writer, options.partition, &options.definition);
+        let outlet = |writer| Outlet::new(writer, options);
         let mut staging = Staging {
             front,
             released: Released::default(),

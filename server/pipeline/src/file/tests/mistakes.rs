@@ -229,6 +229,12 @@ fn invalid_steps_are_refused() {
         ("- set: { §order..total: 1 }", "an empty part"),
         ("- set:\n    §items[0].price: 1", "the items of a list"),
         ("- lookup: { topic: t, key: key, as: §a.b }", "top-level field"),
+        ("- sort: §{}", "needs `grace`"),
+        ("- sort: { grace: 1s }\n- key: §offset", "step with state"),
+        (
+            "- join: { topic: t, type: table-table, as: t }\n- §sort: { grace: 1s }",
+            "a late change",
+        ),
         ("- headers: §{}", "at least one header"),
         ("- headers: { §window.start: null }", "reserved"),
         ("- filter: §{ tombstones: drop }", "needs `when`"),

@@ -9,7 +9,7 @@ use crate::file::edits::{FILTER_FIELDS, TOMBSTONE_RULES};
 use crate::file::operation::{EMIT_MODES, JOIN_KINDS, JOIN_TYPES, UNITS, WINDOW_FIELDS, WINDOW_TYPES};
 use crate::file::step::{
     AGGREGATE_FIELDS, DEDUPE_FIELDS, EXPLODE_FIELDS, JOIN_FIELDS, KINDS, LOOKUP_FIELDS, ROUTE_FIELDS, SCRIPT_FIELDS,
-    TABLE_FIELDS, WASM_FIELDS,
+    SORT_FIELDS, TABLE_FIELDS, WASM_FIELDS,
 };
 use crate::file::{FIELDS_MAX, NAME_LENGTH_MAX, PIPELINES_MAX, ROUTES_MAX, SCHEMA, STEPS_MAX, TOPICS_MAX};
 
@@ -36,6 +36,7 @@ fn the_schema_describes_the_fields_that_the_parser_knows() {
         ("/definitions/explode", EXPLODE_FIELDS),
         ("/definitions/route", ROUTE_FIELDS),
         ("/definitions/dedupe", DEDUPE_FIELDS),
+        ("/definitions/sort", SORT_FIELDS),
         ("/definitions/aggregate", AGGREGATE_FIELDS),
         ("/definitions/window", WINDOW_FIELDS),
         ("/definitions/lookup", LOOKUP_FIELDS),

@@ -11,7 +11,7 @@ use plugin::Header;
 use super::envelope::{Claim, Content, Envelope, RECORD_BYTES, SourceId};
 use crate::definition::Definition;
 use crate::emit::Emit;
-use crate::task::ResultRow;
+use crate::task::{ResultRow, TaskOptions};
 use crate::window::Windows;
 
 /// The envelopes that share an allocation.
@@ -45,10 +45,10 @@ pub(super) struct Sealer {
 }
 
 impl Outlet {
-    pub(super) fn new(writer: u8, partition: PartitionIndex, definition: &Definition) -> Self {
+    pub(super) fn new(writer: u8, options: &TaskOptions) -> Self {
         Outlet {
-            source: SourceId::new(writer, partition.get()),
-            delay_ms: delay_ms(definition),
+            source: SourceId::new(writer, options.partition.get()),
+            delay_ms: delay_ms(options),
             time: None,
             sent_time: None,
             claim: None,
@@ -124,8 +124,9 @@ impl Sealer {
 /// How far the event time of a result can be behind the stream time at which it arises.
 ///
 /// A transform, a running total and a table join answer each row at once. Their results are no later than that row is.
-pub(super) fn delay_ms(definition: &Definition) -> i64 {
-    match *definition {
+pub(super) fn delay_ms(options: &TaskOptions) -> i64 {
+    match options.definition {
+        _ if let Some(grace_ms) = options.sort_grace_ms() => grace_ms,
         Definition::Aligned(it) if it.emit == Emit::Final => it.grace_ms,
         Definition::Aligned(it) => longest_ms(it.windows) + it.grace_ms,
         Definition::Sliding(it) if it.emit == Emit::Final => it.grace_ms,

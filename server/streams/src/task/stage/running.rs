@@ -9,7 +9,6 @@ use plugin::Batch;
 use super::released::Releasing;
 use super::sequencer::{Phase, Sequencer};
 use super::{Front, Staging, closing};
-use crate::definition::Definition;
 use crate::task::idle::Idle;
 use crate::task::operator::{Core, Operator};
 use crate::task::setback::Halt;
@@ -161,7 +160,7 @@ pub(in crate::task) fn advance_time(
     let to = to.min(Some(Timestamp::from_millis(operator.core().time_ms_max())));
     while operator.core().stream_time < to {
         // A module can read stream time, so each of its timers fires at its own time.
-        let timer = match operator.core().options.definition == Definition::Transform {
+        let timer = match operator.core().options.runs_transform() {
             true => operator.next_close()?,
             false => None,
         };
@@ -253,7 +252,7 @@ fn close_all(operator: &mut dyn Operator, step: &mut Step<'_>) -> Result<(), Hal
         return Ok(());
     }
     let last_time = match core.staging().last_time {
-        None if core.options.definition == Definition::Transform => core.entries.last_event_timer()?,
+        None if core.options.runs_transform() => core.entries.last_event_timer()?,
         None => Some(Timestamp::from_millis(TIME_MS_MAX)),
         known => known,
     };

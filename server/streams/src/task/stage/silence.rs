@@ -142,7 +142,7 @@ impl Core {
     /// No result that is still to come has an earlier timestamp.
     pub(super) fn owed_timestamp_ms(&self) -> Option<i64> {
         let time = self.owed_time().filter(|_| !self.tally.has_closed_all)?;
-        Some(time.millis().saturating_sub(delay_ms(&self.options.definition)).max(0))
+        Some(time.millis().saturating_sub(delay_ms(&self.options)).max(0))
     }
 
     /// The earliest stream time from which a result that is still to come gets its carried time.
@@ -155,7 +155,10 @@ impl Core {
         let has_results = match self.options.definition {
             Definition::StreamStream(join) => has_waiting_rows && join.kind != JoinKind::Inner,
             Definition::StreamTable(_) => has_waiting_rows,
-            Definition::Transform => self.options.state_action() == Some(&StateAction::Module),
+            Definition::Transform => matches!(
+                self.options.state_action(),
+                Some(StateAction::Module | StateAction::Sort { .. })
+            ),
             _ => false,
         };
         has_results.then_some(closes_at)
