@@ -189,6 +189,26 @@ pub struct StateStep {
     /// Whether the file has it as the step `script`.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub is_script: bool,
+    /// Set once an edit has added or removed a function of an aggregate. Until then, its functions are in the order of their texts.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub layout: Option<Layout>,
+}
+
+/// Where the aggregate functions have their parts in a stored accumulator.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layout {
+    /// By the text of the call.
+    pub calls: BTreeMap<String, CallPlace>,
+    /// Includes the parts of functions that were removed.
+    pub part_count: u32,
+    pub edit_count: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallPlace {
+    pub first_part: u32,
+    /// The edit from which the function counts, from 1. It is 0 if the function has seen all records.
+    pub added_by: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,8 @@
 //! ```text
 //!   | version = 1 | length, varint | part | length, varint | part | …
 //! ```
-//! Each distinct call has its parts, in the order of the calls' texts. A part is empty until it has seen a value.
+//! Each distinct call has its parts, in the order of the calls' texts. A part is empty until it has seen a value. After
+//! an edit of the fields, the parts are [rearranged](Aggregator::rearranged), and an earlier accumulator may end before the last one.
 
 mod extreme;
 mod group;
@@ -20,6 +21,7 @@ mod top;
 mod varint;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use model::Timestamp;
 
@@ -28,7 +30,7 @@ use crate::compile::{Place, Scope, compile};
 use crate::encode::{Style, json_of, write_string};
 use crate::error::{Cause, CompileError, Error};
 use crate::evaluate::evaluate;
-use crate::node::{Node, Uses};
+use crate::node::{Node, Operation, Uses};
 use crate::number::{Arithmetic, Number};
 use crate::record::{Payload, Record};
 use crate::value::Value;
@@ -36,6 +38,8 @@ pub use group::{Group, Index};
 use part::Part;
 
 const VERSION: u8 = 1;
+/// More parts than the fields of any file have, with those that edits leave unused.
+const PARTS_MAX: usize = 1 << 18;
 
 pub(crate) const AGGREGATE_FUNCTIONS: [&str; 10] = [
     "count",
@@ -70,11 +74,11 @@ impl Aggregation {
         Ok(Aggregation { source, root, calls })
     }
 
-    /// One canonical text for each call of an aggregate function. A stored accumulator fits new fields if their sorted,
-    /// deduplicated calls are equal.
+    /// One canonical text for each call of an aggregate function, and the number of its parts. Calls with one text share their parts.
     #[must_use]
-    pub fn calls(&self) -> Vec<String> {
-        self.calls.iter().map(|call| call.text.clone()).collect()
+    pub fn calls(&self) -> Vec<(String, u32)> {
+        let described = |call: &AggregateCall| (call.text.clone(), call.parts.len() as u32);
+        self.calls.iter().map(described).collect()
     }
 
     pub fn add_uses(&self, uses: &mut Uses) {
@@ -99,6 +103,8 @@ pub struct Aggregator {
     /// Sorted by their texts, which differ. Each has the index of its first part.
     calls: Vec<(AggregateCall, usize)>,
     parts: Vec<Part>,
+    /// The fewest parts that a stored accumulator has.
+    parts_min: usize,
     fields: Vec<Field>,
 }
 
@@ -134,7 +140,40 @@ impl Aggregator {
                 root: field.root,
             });
         }
-        Aggregator { calls, parts, fields }
+        Aggregator {
+            parts_min: parts.len(),
+            calls,
+            parts,
+            fields,
+        }
+    }
+
+    /// Moves the parts of each call to where `first_part` says, by the call's text. The others of the `part_count` are dropped from
+    /// stored accumulators. `None` if a call has no place of its own.
+    #[must_use]
+    pub fn rearranged(mut self, part_count: u32, first_part: &dyn Fn(&str) -> Option<u32>) -> Option<Self> {
+        let part_count = usize::try_from(part_count).ok().filter(|count| *count <= PARTS_MAX)?;
+        self.parts = vec![Part::Unused; part_count];
+        self.parts_min = 0;
+
+        for (call, first) in &mut self.calls {
+            *first = usize::try_from(first_part(&call.text)?).ok()?;
+            let places = self.parts.get_mut(*first..)?.get_mut(..call.parts.len())?;
+            if !places.iter().all(|part| matches!(part, Part::Unused)) {
+                return None;
+            }
+            places.copy_from_slice(&call.parts);
+        }
+        Some(self)
+    }
+
+    /// The numbers of the sets that [`Accumulator::merge_counting`] adds to.
+    #[must_use]
+    pub fn sets(&self) -> Vec<u32> {
+        let sets = (0..)
+            .zip(&self.parts)
+            .filter(|(_, part)| matches!(part, Part::ExactDistinct));
+        sets.map(|(set, _)| set).collect()
     }
 
     /// See [`Aggregation::depends_on_order`].
@@ -148,6 +187,7 @@ impl Aggregator {
     pub fn accumulator(&self) -> Accumulator {
         Accumulator {
             parts: self.parts.iter().map(|part| (*part, Vec::new())).collect(),
+            parts_min: self.parts_min,
             scratch: Vec::new(),
         }
     }
@@ -171,7 +211,7 @@ impl Aggregator {
     #[must_use]
     pub fn result(&self, stored: &[u8], key: &[u8], window: [Timestamp; 2]) -> (Vec<u8>, Option<Error>) {
         let mut parts = Vec::with_capacity(self.parts.len());
-        let read = read_parts(stored, self.parts.len(), |_, part| {
+        let read = read_parts(stored, self.parts_min..=self.parts.len(), |_, part| {
             parts.push(part);
             Some(())
         });
@@ -218,6 +258,8 @@ impl Aggregator {
 #[derive(Debug)]
 pub struct Accumulator {
     parts: Vec<(Part, Vec<u8>)>,
+    /// See [`Aggregator::parts_min`].
+    parts_min: usize,
     scratch: Vec<u8>,
 }
 
@@ -231,9 +273,34 @@ impl Accumulator {
     /// # Errors
     /// If either accumulator is damaged. This one must then be cleared.
     pub fn merge(&mut self, stored: &[u8]) -> Result<(), Error> {
-        let merged = read_parts(stored, self.parts.len(), |at, other| {
+        let merged = read_parts(stored, self.parts_min..=self.parts.len(), |at, other| {
             let (part, bytes) = &mut self.parts[at];
             part.merge(bytes, other, &mut self.scratch)
+        });
+        merged.ok_or_else(damaged)
+    }
+
+    /// Adds the accumulator of one record, and only counts the members of exact sets. `insert` keeps them by the number of their set,
+    /// and tells whether one is new. An accumulator that has counted can no longer be merged with another.
+    ///
+    /// # Errors
+    /// As for [`Accumulator::merge`], or if `insert` gives `None`.
+    pub fn merge_counting(
+        &mut self,
+        record: &[u8],
+        insert: &mut dyn FnMut(u32, [u8; 8]) -> Option<bool>,
+    ) -> Result<(), Error> {
+        let merged = read_parts(record, self.parts_min..=self.parts.len(), |at, other| {
+            let (part, bytes) = &mut self.parts[at];
+            if other.is_empty() || !matches!(part, Part::ExactDistinct) {
+                return part.merge(bytes, other, &mut self.scratch);
+            }
+
+            if insert(u32::try_from(at).ok()?, other.try_into().ok()?)? {
+                let count = sketch::distinct_count(bytes).unsigned_abs();
+                sketch::write_counted(count + 1, bytes);
+            }
+            Some(())
         });
         merged.ok_or_else(damaged)
     }
@@ -247,10 +314,21 @@ impl Accumulator {
     }
 }
 
-fn read_parts<'a>(stored: &'a [u8], count: usize, mut take: impl FnMut(usize, &'a [u8]) -> Option<()>) -> Option<()> {
+/// `count` is how many parts it may have. Those that it lacks are empty.
+fn read_parts<'a>(
+    stored: &'a [u8],
+    count: RangeInclusive<usize>,
+    mut take: impl FnMut(usize, &'a [u8]) -> Option<()>,
+) -> Option<()> {
     let mut rest = stored.strip_prefix(&[VERSION])?;
-    for at in 0..count {
-        take(at, varint::read_bytes(&mut rest)?)?;
+    for at in 0..*count.end() {
+        let is_missing = rest.is_empty() && at >= *count.start();
+        let part = if is_missing {
+            &[]
+        } else {
+            varint::read_bytes(&mut rest)?
+        };
+        take(at, part)?;
     }
     rest.is_empty().then_some(())
 }
@@ -338,6 +416,7 @@ impl AggregateCall {
             (Function::Count, other) if !matches!(other, Value::Bool(_)) => {
                 return Err(other.mismatch("the argument", "true or false; count values with count(… != null)"));
             }
+            (Function::Min | Function::Max, _) => self.check_finite(&value, budget)?,
             _ => {}
         }
 
@@ -349,6 +428,20 @@ impl AggregateCall {
             part.start(&value, record, budget, bytes)?;
         }
         Ok(())
+    }
+
+    /// Avro and Protobuf give a float that is not finite as a text. Among numbers, it would leave the window without an order.
+    fn check_finite(&self, order: &Value<'_>, budget: &Budget) -> Result<(), Error> {
+        let is_meant_as_text = |argument: &Node| matches!(argument.operation, Operation::Call { name: "string", .. });
+        if !order.is_non_finite() || self.argument.as_ref().is_some_and(is_meant_as_text) {
+            return Ok(());
+        }
+
+        let shown = json_of(order, Style::Original, budget)?;
+        Err(Error::new(format!(
+            "{} is not a finite number; if the values are texts, convert them with string()",
+            String::from_utf8_lossy(&shown)
+        )))
     }
 }
 
@@ -402,7 +495,8 @@ impl Function {
         let bytes = parts[0];
         match self {
             Function::Count => part::count(bytes).map(Value::int).ok_or_else(damaged),
-            Function::Distinct | Function::ExactDistinct => Ok(Value::int(sketch::distinct_count(bytes))),
+            Function::Distinct => Ok(Value::int(sketch::distinct_count(bytes))),
+            Function::ExactDistinct => sketch::exact_count(bytes).map(Value::int),
             Function::Top(_) => group::check_list(bytes).and_then(|()| top::items(bytes, budget)),
             _ if bytes.is_empty() => Ok(Value::Null),
             Function::Sum => sum::total(bytes).ok_or_else(damaged),

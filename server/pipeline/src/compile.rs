@@ -195,6 +195,7 @@ impl Compiler<'_> {
             index,
             name: name.to_owned(),
             action: state.action,
+            layout: None,
             is_script,
         });
     }

@@ -3,22 +3,23 @@
 //! State fits as long as its records would have the same keys, times and windows. Steps without state may change what
 //! reaches it from now on, which is the purpose of editing them.
 
+mod layout;
 mod outline;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use deployment::operation::Operation;
-use deployment::stage::{Stage, StateAction};
+use deployment::stage::{Stage, StateAction, StateStep};
 use deployment::{Deployment, ProcessorName};
 use streams::TaskOptions;
 use streams::changelog::Progress;
 
+pub use self::layout::keep_layouts;
 use self::outline::{Outline, State, Stateless, is_same_config};
 use crate::duration::shown;
-use crate::file::chain::aggregation;
 use crate::file::error::brief;
 use crate::file::quoting::characters;
 use crate::file::summary::{self};
@@ -33,7 +34,7 @@ pub enum Edit {
 }
 
 /// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
-/// `owner`, `first_partitions`, `first_offsets`, `changelog_id`, `topic_plugins` and `stores_typed_keys`.
+/// `owner`, `first_partitions`, `first_offsets`, `changelog_id`, `topic_plugins`, `stores_typed_keys` and `layout`.
 #[must_use]
 pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
     if definitions(current) == definitions(wanted) {
@@ -76,6 +77,7 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
         topic_plugins: None,
         stage: deployment.stage.clone().map(|stage| Stage {
             stores_typed_keys: false,
+            state: stage.state.map(|state| StateStep { layout: None, ..state }),
             ..stage
         }),
         ..deployment.clone()
@@ -201,20 +203,15 @@ impl Findings {
         let name = old.name();
         match (&old.step.action, &new.step.action) {
             (StateAction::Aggregate(before), StateAction::Aggregate(after)) if before != after => {
-                let (before, after) = (calls(before), calls(after));
-                for call in after.difference(&before) {
-                    self.lose(name, format_args!("it now needs {}", brief(call)));
+                let edit = layout::compare_fields(old.step, before, after);
+                for cause in edit.losses {
+                    self.lose(name, cause);
                 }
-                for call in before.difference(&after) {
-                    self.lose(name, format_args!("it no longer computes {}", brief(call)));
-                }
-                self.changes.push(format!(
-                    "the fields of step {name} change, and use the same aggregate functions"
-                ));
+                self.changes.extend(edit.changes);
             }
             (StateAction::GroupRows(before), StateAction::GroupRows(after)) if before != after => {
                 // A function that counted only the rows which change from now on would give wrong results.
-                if calls(before) != calls(after) {
+                if layout::part_counts(before) != layout::part_counts(after) {
                     self.lose(
                         name,
                         "its aggregate functions change, and each must have all rows of the table",
@@ -340,12 +337,6 @@ fn settings(outline: &Outline<'_>) -> [(&'static str, String); 7] {
 
 fn interval(millis: Option<u64>) -> String {
     millis.map_or_else(|| "none".to_owned(), |millis| shown(millis.cast_signed()))
-}
-
-/// The aggregate function calls, which are all that an accumulator depends on.
-fn calls(fields: &[(String, String)]) -> BTreeSet<String> {
-    let of_field = |source: &String| aggregation(source).map_or_else(|| vec![source.clone()], |it| it.calls());
-    fields.iter().flat_map(|(_, source)| of_field(source)).collect()
 }
 
 fn change(what: &str, old: &str, new: &str) -> Option<String> {

@@ -171,7 +171,11 @@ pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
     };
 
     Ok(match &state.action {
-        StateAction::Aggregate(fields) => Some(Plugin::Aggregator(Box::new(Aggregate::new(state.index, fields)?))),
+        StateAction::Aggregate(fields) => Some(Plugin::Aggregator(Box::new(Aggregate::new(
+            state.index,
+            fields,
+            state.layout.as_ref(),
+        )?))),
         StateAction::Dedupe { within_ms } => Some(Plugin::Transform(Box::new(Dedupe::new(state.index, *within_ms)))),
         StateAction::Join { field } => Some(Plugin::Joiner(Box::new(Join::new(state.index, field)))),
         StateAction::Rows(target) => Some(Plugin::Transform(Box::new(Rows {

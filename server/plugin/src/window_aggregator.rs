@@ -82,6 +82,19 @@ pub struct Firing<'a> {
     pub reason: FiringReason,
 }
 
+/// The hash of a value in a set.
+pub type Member = [u8; 8];
+
+/// The sets that a task keeps for the panes of one call, because they can outgrow an accumulator.
+pub trait Sets {
+    /// Returns whether the member is new. `pane` is an index into the call's panes, and `set` is one of
+    /// [`WindowAggregator::sets`].
+    ///
+    /// # Errors
+    /// If the call must end with this trap.
+    fn insert(&mut self, pane: usize, set: u32, member: Member) -> Result<bool, Trap>;
+}
+
 /// A windowed processor. A failed call has no effect, so it can be retried with the same or fewer rows.
 pub trait WindowAggregator: Send {
     /// The keying interface, if the plugin assigns keys or event times.
@@ -92,6 +105,24 @@ pub trait WindowAggregator: Send {
     /// # Errors
     /// If the plugin fails, traps or returns an invalid reply.
     fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError>;
+
+    /// The numbers of the sets that it uses. A task deletes the members of all others.
+    fn sets(&self) -> Vec<u32> {
+        Vec::new()
+    }
+
+    /// A task whose accumulators are never merged calls this in place of [`WindowAggregator::accumulate`].
+    ///
+    /// # Errors
+    /// As for that function, or if `sets` fails.
+    fn accumulate_with_sets(
+        &mut self,
+        rows: &Batch,
+        panes: &[Pane<'_>],
+        _sets: &mut dyn Sets,
+    ) -> Result<Accumulated, CallError> {
+        self.accumulate(rows, panes)
+    }
 
     /// See [`Transform::forget`](crate::Transform::forget).
     fn forget(&mut self) {}

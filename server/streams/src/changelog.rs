@@ -12,7 +12,7 @@
 //! timer     key   | 0x03 or 0x04 | due i64 | 0x02 | … |
 //! ```
 //!
-//! Aligned windows use panes. All other operators use entries and timers.
+//! Aligned windows use panes, and entries for their exact sets. All other operators use entries and timers.
 //!
 //! With `emit=interval`, a pane whose last row is not below `emitted below` still owes an update. Emitting it therefore
 //! changes only the progress record.
@@ -116,7 +116,7 @@ impl ChangelogKey {
     /// If the bytes are malformed or use an unsupported format.
     pub fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
         let length = bytes.len();
-        if let [ENTRY, 1..=10, ..] | [EVENT_TIMER | WALL_TIMER, _, _, _, _, _, _, _, _, ENTRY, ..] = bytes[..] {
+        if let [ENTRY, 1..=11, ..] | [EVENT_TIMER | WALL_TIMER, _, _, _, _, _, _, _, _, ENTRY, ..] = bytes[..] {
             return Ok(ChangelogKey::Entry(bytes));
         }
         match bytes.try_get_u8().map_err(|_| ChangelogError::NoKey)? {

@@ -246,6 +246,15 @@ impl<'a> PipelineTrial<'a> {
         self.runs[index].task.query(query).map_err(failure)
     }
 
+    /// The number of keys that a task has committed to its changelog, and not deleted.
+    ///
+    /// # Panics
+    /// If there is no such task.
+    #[must_use]
+    pub fn stored_keys(&self, index: usize) -> usize {
+        self.runs[index].changelog.len()
+    }
+
     /// Moves the clock, and runs no task.
     pub fn move_clock(&mut self, duration: Duration) {
         self.elapsed = self.elapsed.saturating_add(duration);

@@ -83,6 +83,7 @@ fn status() -> PipelineStatus {
             name: "count".to_owned(),
             action: StateAction::Aggregate(Vec::new()),
             is_script: false,
+            layout: None,
         }),
         writes_as: None,
         ..source.clone()

@@ -102,7 +102,8 @@ pub(super) fn read(bytes: &[u8], budget: &Budget) -> Result<Value<'static>, Erro
             value.detached(budget, 0)
         }
         (MIXED, _) => Err(Error::new(
-            "the window has values of different types, such as numbers and strings, which have no order",
+            "the window has values of different types, such as numbers and strings, which have no order; convert them \
+             with double() or string(), which rejects only the records that do not fit",
         )),
         _ => Err(damaged()),
     }

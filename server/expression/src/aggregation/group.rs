@@ -156,7 +156,7 @@ impl Group {
         let mut parts: Vec<&[u8]> = vec![&[]; self.holders.len()];
         let Some(row) = row else { return Ok(parts) };
 
-        let read = read_parts(row, parts.len(), |at, bytes| {
+        let read = read_parts(row, parts.len()..=parts.len(), |at, bytes| {
             parts[at] = bytes;
             Some(())
         });
@@ -194,6 +194,7 @@ impl Change<'_> {
                 sum::subtract(self.total, old, self.scratch).ok_or_else(damaged)?;
                 self.add(new)
             }
+            Part::Unused => Ok(()),
             Part::Buckets => sketch::replace_bucket(self.total, old, new).ok_or_else(damaged),
             Part::Distinct | Part::ExactDistinct => self.replace_member(old, new),
             Part::Min | Part::Max | Part::First | Part::Last | Part::Top(_) => self.replace_candidate(old, new),

@@ -19,10 +19,12 @@ pub(super) enum Part {
     First,
     Last,
     Distinct,
-    /// A sorted list of hashes, however long.
+    /// A sorted list of hashes, or their number if they are stored elsewhere.
     ExactDistinct,
     Buckets,
     Top(top::Size),
+    /// The place of a function that an edit has removed.
+    Unused,
 }
 
 impl Part {
@@ -41,6 +43,7 @@ impl Part {
             Part::First | Part::Last => extreme::write_positioned(value, record, budget, out)?,
             Part::Distinct | Part::ExactDistinct => sketch::start_distinct(value, budget, out)?,
             Part::Buckets => sketch::start_buckets(number(value)?, out),
+            Part::Unused => {}
             Part::Top(_) => unreachable!("`top` starts from two values"),
         }
         Ok(())
@@ -49,6 +52,7 @@ impl Part {
     /// `None` if either side is damaged.
     pub(super) fn merge(self, own: &mut Vec<u8>, other: &[u8], scratch: &mut Vec<u8>) -> Option<()> {
         match self {
+            Part::Unused => {}
             _ if own.is_empty() || other.is_empty() => own.extend_from_slice(other),
             Part::Count => {
                 let sum = count(own)?.checked_add(count(other)?)?;
@@ -83,6 +87,7 @@ fn number(value: &Value<'_>) -> Result<Number, Error> {
         Value::Number(..) => Err(Error::new(format!(
             "the number is not between 1e-{ORDER_MAX} and 1e{ORDER_MAX}"
         ))),
+        _ if value.is_non_finite() => Err(Error::new("the argument is not a finite number")),
         Value::Text(_) => Err(value.mismatch("the argument", "a number; convert it with double()")),
         _ => Err(value.mismatch("the argument", "a number")),
     }

@@ -23,6 +23,10 @@ use crate::value::Value;
 const ENTRY_BYTES: usize = 8;
 
 const HASHES_MAX: usize = 1_024;
+/// The most hashes of an exact set that is inside its accumulator. They must fit into the state that one record may write.
+const EXACT_HASHES_MAX: usize = 50_000;
+/// Stands for an exact set that has outgrown that limit.
+const TOO_MANY: &[u8] = &[1];
 const INDEX_BITS: u32 = 13;
 const REGISTERS: usize = 1 << INDEX_BITS;
 
@@ -71,7 +75,25 @@ pub(super) fn merge_distinct(own: &mut Vec<u8>, other: &[u8]) -> Option<()> {
 }
 
 pub(super) fn merge_hashes(own: &mut Vec<u8>, other: &[u8]) -> Option<()> {
-    unite(own, other, 0)
+    let has_outgrown = own == TOO_MANY || other == TOO_MANY;
+    if !has_outgrown {
+        unite(own, other, 0)?;
+    }
+
+    if has_outgrown || own.len() > EXACT_HASHES_MAX * ENTRY_BYTES {
+        *own = TOO_MANY.to_vec();
+    }
+    Some(())
+}
+
+pub(super) fn exact_count(bytes: &[u8]) -> Result<i64, Error> {
+    if bytes == TOO_MANY {
+        return Err(Error::new(format!(
+            "a sliding window or a session can count at most {EXACT_HASHES_MAX} distinct values exactly; use a hopping window, or \
+             leave out \"exact\""
+        )));
+    }
+    Ok(distinct_count(bytes))
 }
 
 /// Replaces a part with the number of hashes that are stored elsewhere.

@@ -289,6 +289,50 @@ fn records_that_cannot_count_are_refused_with_the_cause() {
 }
 
 #[test]
+fn a_float_that_is_not_finite_costs_only_its_own_record() {
+    for source in ["max(value)", "min(value)", "avg(value)", "percentile(value, 0.5)"] {
+        for text in [r#""NaN""#, r#""Infinity""#, r#""-Infinity""#] {
+            let error = of_record(&aggregator(&[source]), text, 0, 0).unwrap_err();
+            assert!(error.to_string().contains("not a finite number"), "{source}: {error}");
+        }
+    }
+
+    let of_texts = aggregator(&["max(string(value))"]);
+    let all = merged(&of_texts, &of_values(&of_texts, ["Ada", "NaN"]));
+    assert_eq!(result(&of_texts, &all).as_deref(), Ok(r#""NaN""#));
+}
+
+#[test]
+fn an_exact_set_in_its_accumulator_fails_beyond_its_limit_in_any_order() {
+    let exact = aggregator(&["count_distinct(value, 'exact')"]);
+    let records = of_values(&exact, 0..=50_000);
+    let full = merged_in_groups(&exact, &records[1..], 500);
+    assert_eq!(result(&exact, &full).as_deref(), Ok("50000"));
+
+    let beyond = merged(&exact, &[full, records[0].clone(), records[1].clone()]);
+    assert_eq!(beyond, merged_in_groups(&exact, &records, 700));
+    assert!(
+        result(&exact, &beyond)
+            .unwrap_err()
+            .contains("at most 50000 distinct values")
+    );
+}
+
+#[test]
+fn rearranged_parts_need_places_of_their_own() {
+    let fits = |part_count: u32, of_count: u32| {
+        let first_part = |call: &str| Some(if call == "count()" { of_count } else { 0 });
+        aggregator(&["avg(value)", "count()"])
+            .rearranged(part_count, &first_part)
+            .is_some()
+    };
+    assert_eq!(
+        [fits(4, 3), fits(4, 1), fits(4, 4), fits(u32::MAX, 3)],
+        [true, false, false, false]
+    );
+}
+
+#[test]
 fn a_field_without_a_right_answer_fails() {
     for (source, values, cause) in [
         (
@@ -343,7 +387,8 @@ fn calls_have_one_spelling() {
             &["count(value.exists(a, !has(a.b)))"][..],
         ),
     ] {
-        assert_eq!(field(source).calls(), calls);
+        let texts = field(source).calls().into_iter().map(|(text, _)| text);
+        assert_eq!(Vec::from_iter(texts), calls);
     }
     assert_eq!(
         ["last(value)", "1 + first(value)", "max(value)"].map(|it| field(it).depends_on_order()),

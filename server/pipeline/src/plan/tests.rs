@@ -287,7 +287,6 @@ fn edits_that_need_a_replay_name_the_step_and_the_cause() {
             "the `key` before it changes",
         ),
         (WINDOWED, "sum(value.a)", "sum(value.b)", "it now needs"),
-        (WINDOWED, "n: count(), ", "", "it no longer computes"),
         (
             WINDOWED,
             "name: per-minute",

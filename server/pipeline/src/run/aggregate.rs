@@ -3,7 +3,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use deployment::stage::Layout;
 use expression::{Accumulator, Aggregation, Aggregator, Payload};
+use plugin::window_aggregator::Sets;
 use plugin::{
     Accumulated, Batch, CallError, Firing, Output, OutputRow, Pane, Rejection, Trap, TrapKind, WindowAggregator,
 };
@@ -39,12 +41,19 @@ pub(super) fn compile(label: Label, fields: &[(String, String)]) -> Result<Aggre
 }
 
 impl Aggregate {
-    pub(super) fn new(index: u16, fields: &[(String, String)]) -> Result<Self, String> {
+    pub(super) fn new(index: u16, fields: &[(String, String)], layout: Option<&Layout>) -> Result<Self, String> {
         let label = Label {
             index,
             kind: "aggregate",
         };
-        let fields = compile(label, fields)?;
+
+        let mut fields = compile(label, fields)?;
+        if let Some(layout) = layout {
+            let first_part = |call: &str| Some(layout.calls.get(call)?.first_part);
+            let rearranged = fields.rearranged(layout.part_count, &first_part);
+            fields = rearranged.ok_or_else(|| label.blame("the layout of the state does not fit the fields"))?;
+        }
+
         let current = fields.accumulator();
         Ok(Aggregate { label, fields, current })
     }
@@ -91,21 +100,36 @@ impl Aggregate {
         }
         Ok(())
     }
-}
 
-impl WindowAggregator for Aggregate {
-    fn accumulate(&mut self, batch: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
+    /// Adds a row, whose distinct values go to the sets of its pane.
+    fn add_counting(&mut self, row: &[u8], pane: usize, sets: &mut dyn Sets) -> Result<(), Trap> {
+        let mut failure = None;
+        let merged = self.current.merge_counting(row, &mut |set, member| {
+            sets.insert(pane, set, member).map_err(|trap| failure = Some(trap)).ok()
+        });
+        merged.map_err(|error| failure.unwrap_or_else(|| Trap::new(TrapKind::Fault, self.label.blame(error))))
+    }
+
+    /// Without `sets`, the accumulators hold the members of their sets themselves.
+    fn fold(
+        &mut self,
+        batch: &Batch,
+        panes: &[Pane<'_>],
+        mut sets: Option<&mut dyn Sets>,
+    ) -> Result<Accumulated, CallError> {
         let rows = self.evaluate(batch, panes)?;
         let (mut bytes, mut ends) = (Vec::new(), vec![0]);
-        for pane in panes {
+        for (index, pane) in panes.iter().enumerate() {
             self.current.clear();
             if let Some(stored) = pane.accumulator {
                 self.add(stored)?;
             }
             for row in pane.rows {
                 let own = &rows.bytes[rows.ranges[*row as usize].clone()];
-                if !own.is_empty() {
-                    self.add(own)?;
+                match &mut sets {
+                    _ if own.is_empty() => {}
+                    Some(sets) => self.add_counting(own, index, *sets)?,
+                    None => self.add(own)?,
                 }
                 if pane.each {
                     self.write(&mut bytes)?;
@@ -122,6 +146,25 @@ impl WindowAggregator for Aggregate {
             accumulators: ends.windows(2).map(|it| bytes.slice(it[0]..it[1])).collect(),
             rejections: rows.rejections,
         })
+    }
+}
+
+impl WindowAggregator for Aggregate {
+    fn accumulate(&mut self, batch: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
+        self.fold(batch, panes, None)
+    }
+
+    fn sets(&self) -> Vec<u32> {
+        self.fields.sets()
+    }
+
+    fn accumulate_with_sets(
+        &mut self,
+        batch: &Batch,
+        panes: &[Pane<'_>],
+        sets: &mut dyn Sets,
+    ) -> Result<Accumulated, CallError> {
+        self.fold(batch, panes, Some(sets))
     }
 
     fn merge(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<Bytes>, Trap> {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use deployment::typed_keys::{key_before_join, of_string, quoted, to_plain, unquoted, value_before_join};
 use model::{Offset, Timestamp};
 use plugin::state::{Clock, KeyRange, Scanned, SharedState, State, StateError, Timer};
+use plugin::window_aggregator::Sets;
 use plugin::{
     Accumulated, Batch, BatchBuilder, CallError, Firing, Joiner, Keying, Keys, KeysColumns, NULL, Output, Pane,
     Rejection, Transform, Trap, TrapKind, WindowAggregator,
@@ -99,15 +100,22 @@ impl WindowAggregator for PlainKeys<dyn WindowAggregator> {
     }
 
     fn accumulate(&mut self, rows: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
-        let keys: Vec<Option<Bytes>> = panes.iter().map(|pane| unquoted(pane.key)).collect();
-        let mut plain = Vec::with_capacity(panes.len());
-        for (pane, key) in panes.iter().zip(&keys) {
-            let key = key.as_deref().unwrap_or(pane.key);
-            plain.push(Pane { key, ..*pane });
-        }
+        with_plain_panes(rows, panes, |rows, panes| self.inner.accumulate(rows, panes))
+    }
 
-        self.inner
-            .accumulate(&plain_batch(rows, std::convert::identity)?, &plain)
+    fn sets(&self) -> Vec<u32> {
+        self.inner.sets()
+    }
+
+    fn accumulate_with_sets(
+        &mut self,
+        rows: &Batch,
+        panes: &[Pane<'_>],
+        sets: &mut dyn Sets,
+    ) -> Result<Accumulated, CallError> {
+        with_plain_panes(rows, panes, |rows, panes| {
+            self.inner.accumulate_with_sets(rows, panes, sets)
+        })
     }
 
     fn forget(&mut self) {
@@ -136,6 +144,21 @@ impl WindowAggregator for PlainKeys<dyn WindowAggregator> {
         }
         Ok(())
     }
+}
+
+fn with_plain_panes(
+    rows: &Batch,
+    panes: &[Pane<'_>],
+    accumulate: impl FnOnce(&Batch, &[Pane<'_>]) -> Result<Accumulated, CallError>,
+) -> Result<Accumulated, CallError> {
+    let keys: Vec<Option<Bytes>> = panes.iter().map(|pane| unquoted(pane.key)).collect();
+    let mut plain = Vec::with_capacity(panes.len());
+    for (pane, key) in panes.iter().zip(&keys) {
+        let key = key.as_deref().unwrap_or(pane.key);
+        plain.push(Pane { key, ..*pane });
+    }
+
+    accumulate(&plain_batch(rows, std::convert::identity)?, &plain)
 }
 
 impl Keying for PlainKeys<dyn WindowAggregator> {

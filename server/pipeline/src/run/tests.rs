@@ -515,6 +515,7 @@ fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>)
         name: "state".to_owned(),
         action,
         is_script: false,
+        layout: None,
     });
     Stage {
         pipeline: "p".to_owned(),
@@ -603,7 +604,7 @@ fn aggregates_run_in_windows_that_fold_and_in_those_that_merge() {
 
 #[test]
 fn a_failed_field_and_a_damaged_accumulator_are_traps_with_their_cause() {
-    let mut aggregate = Aggregate::new(1, &named(&[("n", "count()"), ("share", "1 / sum(value)")])).unwrap();
+    let mut aggregate = Aggregate::new(1, &named(&[("n", "count()"), ("share", "1 / sum(value)")]), None).unwrap();
     let (start, end) = (Timestamp::from_millis(0), Timestamp::from_millis(10));
     let (window, rows) = (Window { start, end }, batch(&[("k", "0", 0)]));
     let mut pane = Pane {

@@ -1,5 +1,6 @@
 //! Previews, and random pipelines against a model.
 
+mod aggregates;
 mod closing;
 mod inputs;
 mod lookups;

@@ -6,6 +6,7 @@
 mod close;
 mod firing;
 mod fold;
+mod members;
 mod panes;
 mod stored;
 mod updates;
@@ -27,6 +28,7 @@ use crate::store::StoreError;
 use crate::watermark::Watermark;
 use crate::window::Windows;
 use fold::Folded;
+use members::Sweeper;
 use updates::Emission;
 
 pub(super) struct Aggregation {
@@ -43,6 +45,9 @@ pub(super) struct Aggregation {
     /// What the latest call amounts to if its only row is given up. A row that fails in a window still advances stream
     /// time and keeps its late counts.
     admitted: Folded,
+    sweeper: Sweeper,
+    /// The rows for the next call. It shrinks when their new members do not fit into a commit, and then grows again.
+    rows_for_sets: usize,
 }
 
 impl Aggregation {
@@ -55,6 +60,8 @@ impl Aggregation {
             closed_below: first_pane,
             advances: Vec::new(),
             admitted: Folded::default(),
+            sweeper: Sweeper::new(aggregator.sets()),
+            rows_for_sets: usize::MAX,
             core,
             rules,
             aggregator,
@@ -74,6 +81,7 @@ impl Aggregation {
         for change in &folded.changes {
             self.core.cache.update(change.id, &change.state(&folded.accumulators));
         }
+        folded.members.write(&mut self.core.entries);
         self.advances = folded.advances;
         self.hide_global_window(&mut folded.outcome.results);
         self.core.settle_rows(folded.outcome, rows, rows.len(), end, step);
@@ -92,7 +100,8 @@ impl Operator for Aggregation {
     /// Neither rows nor folds exceed their limit.
     fn rows_per_call(&self) -> usize {
         let limits = &self.core.options.limits;
-        (limits.folds_per_call / self.rules.windows.per_row_max()).clamp(1, limits.rows_per_call.max(1))
+        let rows_max = limits.rows_per_call.min(self.rows_for_sets);
+        (limits.folds_per_call / self.rules.windows.per_row_max()).clamp(1, rows_max.max(1))
     }
 
     fn process(&mut self, rows: &Batch, end: Offset, step: &mut Step<'_>) -> Result<usize, Setback> {

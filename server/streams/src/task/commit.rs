@@ -48,8 +48,9 @@ impl Core {
         let cache_bytes = self.options.cache_bytes;
         // Freeing a quarter spreads the cost of a checkpoint over many rows.
         let kept_bytes = cache_bytes / 4 * 3;
-        self.entries
-            .checkpoint(kept_bytes.saturating_sub(self.busy_keys.size_bytes(cache_bytes)))?;
+        // Aligned windows with sets have both panes and entries. Each can then have half.
+        let other_bytes = self.busy_keys.size_bytes(cache_bytes) + self.cache.size_bytes().min(kept_bytes / 2);
+        self.entries.checkpoint(kept_bytes.saturating_sub(other_bytes))?;
         let store = self.entries.store.as_mut();
         self.cache.store(store)?;
         store.apply(&[progress])?;
@@ -57,7 +58,7 @@ impl Core {
         (self.schedule.is_store_behind, self.buffered_tombstone_bytes) = (false, 0);
         self.schedule.done(Action::Checkpoint);
         if self.is_cache_full() {
-            self.cache.evict(kept_bytes);
+            self.cache.evict(kept_bytes.saturating_sub(self.entries.memory_bytes()));
             // An emission may be under way, and eviction loses its order.
             if self.options.is_transactional {
                 self.cache.sort_unemitted();

@@ -43,6 +43,8 @@ pub(super) enum Table {
     Unemitted = 9,
     /// Key: its sliding windows are merged when they close. Release 0.2.0 cannot do that, and refuses this table.
     Busy = 10,
+    /// Set, window start, key, and then the bytes of a member: the exact sets of aligned windows.
+    Members = 11,
 }
 
 #[derive(PartialEq, Eq)]

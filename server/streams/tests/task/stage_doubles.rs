@@ -64,6 +64,7 @@ pub(crate) fn add_state(stages: &mut Stages, index: u16, operation: &str) {
         name,
         action,
         is_script: false,
+        layout: None,
     });
 }
 

@@ -13,7 +13,7 @@ use deployment::running::{Deployed, DeploymentError};
 use deployment::stage::Stage;
 use deployment::{Deployment, ProcessorName};
 use model::TopicName;
-use pipeline::plan::{Edit, compare};
+use pipeline::plan::{Edit, compare, keep_layouts};
 use plugin::ModuleInfo;
 
 use super::candidate::{Candidate, module_info};
@@ -356,6 +356,8 @@ impl Change {
         if let Some((next, former)) = next.zip(former) {
             self.plan.changes.push(format!("it runs as {next} instead of {former}"));
         }
+
+        keep_layouts(earlier, &mut self.stages);
         self.stages.retain_mut(|(name, stage)| {
             let Some((_, known)) = earlier.iter().find(|(known, _)| *known == *name) else {
                 return true;

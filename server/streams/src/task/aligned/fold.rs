@@ -4,10 +4,11 @@
 
 use bytes::Bytes;
 use model::Timestamp;
-use plugin::{Batch, CallError, Row};
+use plugin::{Batch, Row};
 
 use super::Aggregation;
 use super::close::Advance;
+use super::members::{CallSets, NewMembers};
 use super::panes::{Change, KeyedRow, Panes};
 use crate::changelog::pane_record_bytes;
 use crate::task::fire::fire;
@@ -26,7 +27,8 @@ pub(super) struct Folded {
     pub changes: Vec<Change>,
     /// The plugin's reply, to which `changes` refer.
     pub accumulators: Vec<Bytes>,
-    /// The size of `changes` in the changelog.
+    pub members: NewMembers,
+    /// The size of `changes` and `members` in the changelog.
     pub change_bytes: usize,
 }
 
@@ -131,12 +133,30 @@ impl Aggregation {
     }
 
     /// Records the plugin's rejections and the new pane states. In update mode, also records the results.
-    fn accumulate(&mut self, batch: &Batch, panes: &Panes, folded: &mut Folded) -> Result<(), CallError> {
+    fn accumulate(&mut self, batch: &Batch, panes: &Panes, folded: &mut Folded) -> Result<(), Setback> {
         let (core, outcome) = (&mut self.core, &mut folded.outcome);
         let rows = panes.rows_by_pane();
         let arguments = panes.arguments(&rows, &core.cache);
         core.calls.guest_calls += 1;
-        let reply = self.aggregator.accumulate(batch, &arguments)?;
+
+        let mut sets = CallSets {
+            entries: &core.entries,
+            panes: &arguments,
+            added: &mut folded.members,
+            bytes_max: core.options.limits.call_state_bytes(),
+            setback: None,
+        };
+        let reply = self.aggregator.accumulate_with_sets(batch, &arguments, &mut sets);
+        if let Some(setback) = sets.setback {
+            self.rows_for_sets = batch.len() / 2;
+            return Err(setback);
+        }
+        if sets.added.size_bytes < sets.bytes_max / 4 {
+            self.rows_for_sets = self.rows_for_sets.max(2 * batch.len());
+        }
+        folded.change_bytes = folded.members.size_bytes;
+
+        let reply = reply?;
         reply.check(&arguments, batch.len())?;
         // Ignore rejections of rows that are in no pane. Whether the plugin sees those rows depends on batching.
         let mut rejected = reasons(&reply.rejections);
