@@ -301,3 +301,49 @@ def edit_keeps_the_state_or_is_refused_with_the_reason(cluster, _admin):
     pipelines.command("apply", by_shop, "--replay")
     results += [("corner", {"spent": spent, "cents": spent * 100}) for spent in range(10, 80, 10)]
     pipelines.expect(["totals"], {"totals": Expected(results)})
+
+
+VISITORS = """
+topics:
+  visits: { partitions: 1 }
+pipelines:
+  visitors:
+    from: visits
+    time: value.at
+    steps:
+      - key: value.page
+      - sort: { grace: 10s }
+      - aggregate:
+          window: { type: global }
+          fields:
+            users: count_distinct(value.user, "exact")
+            user: last(value.user)
+    to: visitors
+"""
+
+
+@scenario
+def added_field_leaves_the_sorted_records_and_the_exact_set_as_they_are(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    results = []
+
+    def visit(visits, new_results):
+        values = [{"page": "/", "user": user, "at": START_MS // 1000 + seconds} for user, seconds in visits]
+        pipelines.writer.write([Record("visits", 0, None, value) for value in values])
+        results.extend(("/", result) for result in new_results)
+        pipelines.expect(["visitors"], {"visitors": Expected(results)})
+
+    pipelines.apply(VISITORS)
+    visit([("bob", 2), ("ada", 1), ("ada", 20)], [{"users": 1, "user": "ada"}, {"users": 2, "user": "bob"}])
+
+    edited = VISITORS.replace("            users:", "            visits: count()\n            users:")
+    contains(pipelines.command("plan", pipelines.save(edited)), "field visits", "from the first record after this edit")
+    pipelines.apply(edited)
+    visit(
+        [("eve", 15), ("bob", 40)],
+        [{"visits": 1, "users": 3, "user": "eve"}, {"visits": 2, "users": 3, "user": "ada"}],
+    )
+
+    # An edit of something else must keep the places of the functions in the state.
+    pipelines.apply(edited.replace("grace: 10s", "grace: 5s"))
+    visit([("bob", 45)], [{"visits": 3, "users": 3, "user": "bob"}])
