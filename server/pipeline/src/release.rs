@@ -27,6 +27,8 @@ pub fn newer_part(stage: &Stage) -> Option<String> {
     }
     let state = stage.state.as_ref()?;
     match &state.action {
+        // That release would look for the parts of an accumulator in other places.
+        _ if state.layout.is_some() => Some(format!("an added or removed field of step {}", state.name)),
         StateAction::Aggregate(fields) => fields.iter().find_map(|(_, source)| of_field(source)),
         StateAction::Module | StateAction::Dedupe { .. } | StateAction::Join { .. } => None,
         _ => Some(format!("step {}", state.name)),
@@ -58,7 +60,7 @@ fn of_template(template: &Template) -> Option<String> {
 
 fn of_field(source: &str) -> Option<String> {
     let calls = crate::file::chain::aggregation(source).map(|field| field.calls());
-    let is_exact = |call: &String| call.starts_with("count_distinct(") && call.ends_with(r#", "exact")"#);
+    let is_exact = |(call, _): &(String, u32)| call.starts_with("count_distinct(") && call.ends_with(r#", "exact")"#);
     if calls.iter().flatten().any(is_exact) {
         return Some("exact distinct counts".to_owned());
     }
@@ -116,6 +118,23 @@ mod tests {
     }
 
     #[test]
+    fn an_aggregate_that_has_kept_its_state_for_other_fields_is_newer() {
+        let stages = |fields: &str| {
+            let text = format!(
+                "from: in\nto: out\nsteps:\n- aggregate: {{ window: {{ type: global }}, fields: {{ {fields} }} }}"
+            );
+            compile(&Pipeline::parse("p", text.as_bytes()).unwrap(), &|_| None)
+                .unwrap()
+                .stages
+        };
+        let mut edited = stages("n: count(), total: sum(value)");
+        crate::plan::keep_layouts(&stages("n: count()"), &mut edited);
+
+        let part = newer_part(edited[0].1.stage.as_ref().unwrap());
+        assert_eq!(part.as_deref(), Some("an added or removed field of step aggregate"));
+    }
+
+    #[test]
     fn a_newer_step_or_function_is_named() {
         let aggregate =
             |field: &str| format!("aggregate: {{ window: {{ type: global }}, fields: {{ n: '{field}' }} }}");
@@ -127,6 +146,7 @@ mod tests {
                 "the function `sqrt`",
             ),
             ("set: { a.b: 1 }".to_owned(), "this form of the step `set`"),
+            ("sort: { grace: 1s }".to_owned(), "step sort"),
             ("table: {}".to_owned(), "this form of the step `table`"),
             (aggregate("top(1, value, value)"), "the function `top`"),
             (aggregate("max(value.items.max())"), "the function `max`"),
