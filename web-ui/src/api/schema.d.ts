@@ -4131,6 +4131,11 @@ export interface components {
             /** @description The offset of the first record of each partition, for an atomic write. Absent if there are no records. */
             starts?: components["schemas"]["ConsumerOffset"][];
         };
+        /** @description A header as text. */
+        PreviewHeader: {
+            name: string;
+            value: string | null;
+        };
         /** @description A record to try. */
         PreviewInput: {
             key?: string | null;
@@ -4144,6 +4149,7 @@ export interface components {
         };
         /** @description A record as text. Bytes that are not UTF-8 are replaced. */
         PreviewRecord: {
+            headers: components["schemas"]["PreviewHeader"][];
             key: string | null;
             /** Format: int64 */
             timestamp_ms: number;

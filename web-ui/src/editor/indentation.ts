@@ -25,7 +25,8 @@ export function pipelineIndentation(context: IndentContext, at: number): number 
   // In YAML the indentation is the meaning, so only a new line gets one.
   if (!isNewLine) return null;
 
-  const opensBlock = value !== null && /^([|>][+-]?)? *$/.test(value);
+  const endsWithBracket = /[}\]] *$/.test(before);
+  const opensBlock = value !== null && !endsWithBracket && /^([|>][+-]?)? *$/.test(value);
   if (opensBlock) return Math.max(column, context.lineIndent(at, -1)) + context.unit;
 
   // A step has one key, so the next step follows. A route has a second key.

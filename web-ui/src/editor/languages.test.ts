@@ -13,7 +13,7 @@ const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.m
 const vocabulary = vocabularyFacet.of({
   schema: JSON.parse(read("openapi/pipelines.schema.json")),
   topics: ["orders"],
-  samples: [[{ value: '{"total":1,"to":{"city":"York"}}' }, { value: "no JSON" }, { value: null }], [{ value: '{"mapped":1}' }]],
+  samples: [[{ key: '{"id":1}', value: '{"total":1,"to":{"city":"York"},"tags":[]}' }, { value: "no JSON", headers: [{ name: "tenant" }] }, { value: null }], [{ value: '{"mapped":1}' }]],
 });
 
 const SCRIPT = "steps:\n  - script: |\n      ";
@@ -26,9 +26,9 @@ function stateOf(marked: string): EditorState {
   return state.update().state;
 }
 
-async function suggestions(marked: string): Promise<string[]> {
+async function suggestions(marked: string, isAsked = true): Promise<string[]> {
   const state = stateOf(marked);
-  const context = new CompletionContext(state, state.selection.main.head, true);
+  const context = new CompletionContext(state, state.selection.main.head, isAsked);
   const results = await Promise.all(state.languageDataAt<CompletionSource>("autocomplete", context.pos).map(async (source) => source(context)));
   return results.flatMap((result) => result?.options ?? []).map(({ label }) => label);
 }
@@ -48,6 +48,26 @@ it.each([
   ["steps:\n  - filter: value.?to.c‸", "city", "total"],
   ["steps:\n  - map: a\n  - filter: value.‸", "mapped", "total"],
   ["steps:\n  - map:\n      code: v‸", "value", "Math"],
+  ["pipelines:\n  daily:\n    steps:\n      - ta‸", "table", "from"],
+  ["steps:\n  - filter: { when: a, tombstones: ‸ }", "drop", "value"],
+  ["steps:\n  - filter: { when: value.‸ }", "total", "sum"],
+  ["steps:\n  - join: { on: value.‸ }", "total", "mapped"],
+  ["steps:\n  - join: { key: value.‸ }", "with", "total"],
+  ["steps:\n  - headers:\n      tenant: value.to.‸", "city", "total"],
+  ["steps:\n  - key: headers.‸", "tenant", "total"],
+  ["steps:\n  - key: key_json.‸", "id", "total"],
+  ["steps:\n  - set:\n      to.‸", "city", "total"],
+  ["steps:\n  - set: { a: 1, t‸ }", "total", "value"],
+  ["steps:\n  - set:\n      a: t‸", "timestamp", "total"],
+  ["steps:\n  - remove: [total, to.c‸]", "city", "total"],
+  ["steps:\n  - remove:\n      - t‸", "total", "timestamp"],
+  ["steps:\n  - aggregate:\n      fields:\n        best: t‸", "top", "total"],
+  ["steps:\n  - filter: 1-de‸", "decimal", "top"],
+  ["steps:\n  - filter: math.s‸", "math.sqrt", "size"],
+  ["steps:\n  - filter: window.‸", "start", "size"],
+  ["steps:\n  - filter: value.tags.s‸", "sortBy", "split"],
+  ["steps:\n  - filter: value.?to.city.‸", "orValue", "sortBy"],
+  ["steps:\n  - filter: value.tags.map(tag, 1).‸", "sum", "value"],
   ["steps:\n  - script: export default () => Ma‸", "Math", "code"],
   [`${SCRIPT}record.value.‸`, "total", "headers"],
   [`${SCRIPT}row.json().to?.‸`, "city", "total"],
@@ -62,12 +82,18 @@ it.each([
   expect(labels).not.toContain(unwanted);
 });
 
+it.each(['key == "pa‸', "value.unknown.s‸", "1.‸", "a + ‸"])("typing %j suggests nothing", async (text) => {
+  expect(await suggestions(`steps:\n  - filter: ${text}`, false)).toEqual([]);
+});
+
 it.each([
   ["‸from: a", 0],
   ["steps:‸", 2],
   ["steps:\n  - filter: a‸\nto: b", 2],
   ["steps:\n  - aggregate: ‸", 6],
   ["steps:\n  - route:\n      - when: a‸", 8],
+  ["steps:\n  - table: {}‸", 2],
+  ["from: [a, b]‸", 0],
   ["steps:\n  # note:‸", 2],
   ["steps:\n  - script: |‸", 6],
   [`${SCRIPT}const a = 1;‸\nto: b`, 6],

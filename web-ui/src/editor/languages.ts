@@ -4,7 +4,7 @@ import { yamlLanguage } from "@codemirror/lang-yaml";
 import { indentService } from "@codemirror/language";
 import { EditorState } from "@codemirror/state";
 import { type Input, type NestedParse, parseMixed, type SyntaxNodeRef } from "@lezer/common";
-import { completeField } from "./fieldCompletion";
+import { completeField, completePath } from "./fieldCompletion";
 import { pipelineIndentation } from "./indentation";
 import { isCode, placeAfter } from "./outline";
 import { indentPastedCode } from "./pasting";
@@ -21,7 +21,7 @@ export const LANGUAGES = {
     scriptSupport,
     indentService.of(pipelineIndentation),
     indentPastedCode,
-    EditorState.languageData.of(() => [{ autocomplete: completePipeline }, { autocomplete: completeField }]),
+    EditorState.languageData.of(() => [completePipeline, completeField, completePath].map((autocomplete) => ({ autocomplete }))),
   ],
 };
 

@@ -46,12 +46,18 @@ export function placeAfter(text: string): YamlPlace {
   }
 
   const place = { path: levels.map(({ segment }) => segment), value, column: column() };
-  return value !== null && /^[{[]/.test(value) ? placeInBrackets(place, value) : place;
+  return withinPipeline(value !== null && /^[{[]/.test(value) ? placeInBrackets(place, value) : place);
 }
 
 /** A field of a `map` can also have the name `code`. */
 export function isCode(path: YamlPath): boolean {
   return /^steps\.\d+\.(script|(script|aggregate|join|wasm)\.code)$/.test(path.join("."));
+}
+
+/** A whole file has its pipeline below `pipelines` and a name. */
+function withinPipeline(place: YamlPlace): YamlPlace {
+  const { path } = place;
+  return path[0] === "pipelines" && path.length > 1 ? { ...place, path: path.slice(2) } : place;
 }
 
 function enterLine(levels: Level[], column: number, isItem: boolean): void {

@@ -1,27 +1,34 @@
 // Suggests a pipeline's keys and values from its JSON Schema, and the names of topics.
 import type { Completion, CompletionContext, CompletionResult } from "@codemirror/autocomplete";
+import { completeExpression } from "./expressionCompletion";
 import { isCode, placeAfter, type YamlPath } from "./outline";
-import { type JsonSchema, vocabularyFacet } from "./vocabulary";
+import { type JsonSchema, recordsAt, vocabularyFacet } from "./vocabulary";
 
 const REFERENCE = "#/definitions/";
-const VARIABLES = ["value", "key", "headers", "timestamp", "timestamp_ms", "key_json", "value_text"];
+const EXPRESSIONS = new Set([`${REFERENCE}expression`, `${REFERENCE}template`]);
 
 export function completePipeline({ state, pos, explicit }: CompletionContext): CompletionResult | null {
-  const { schema, topics } = state.facet(vocabularyFacet);
+  const vocabulary = state.facet(vocabularyFacet);
+  const { schema, topics } = vocabulary;
   const line = state.sliceDoc(state.doc.lineAt(pos).from, pos);
   const word = /\w[\w.-]*$/.exec(line)?.[0] ?? "";
-  if (schema === undefined || /(^|\s)#/.test(line) || (word === "" && !explicit)) return null;
+  if (schema === undefined || /(^|\s)#/.test(line) || (word === "" && !line.endsWith(".") && !explicit)) return null;
 
   const { path, value } = placeAfter(state.sliceDoc(0, pos));
   if (value !== null && isCode(path)) return null;
 
   const schemas = schemasAt(schema, path);
+  const isValue = value !== null || typeof path.at(-1) === "number";
+  if (isValue && schemas.some(({ $ref = "" }) => EXPRESSIONS.has($ref))) {
+    return completeExpression({ path, text: value ?? line, pos, explicit, records: recordsAt(vocabulary, path) });
+  }
+
   const from = pos - word.length;
   if (value !== null) return { from, options: schemas.flatMap((one) => valuesOf(one, topics)) };
 
   const needsColon = !/^["':]/.test(state.sliceDoc(pos, pos + 1));
   const keys = schemas.flatMap((one) => keysOf(one, needsColon));
-  const items = typeof path.at(-1) === "number" ? schemas.flatMap((one) => valuesOf(one, topics)) : [];
+  const items = isValue ? schemas.flatMap((one) => valuesOf(one, topics)) : [];
   return { from, options: [...keys, ...items] };
 }
 
@@ -52,9 +59,7 @@ function keysOf({ properties = {} }: JsonSchema, needsColon: boolean): Completio
 }
 
 function valuesOf(schema: JsonSchema, topics: string[]): Completion[] {
-  const definition = schema.$ref?.slice(REFERENCE.length);
-  if (definition === "topic_name") return topics.map((label) => ({ label, detail: "topic" }));
-  if (definition === "expression" || definition === "template") return VARIABLES.map((label) => ({ label }));
+  if (schema.$ref === `${REFERENCE}topic_name`) return topics.map((label) => ({ label, detail: "topic" }));
 
   const values = schema.type === "boolean" ? [true, false] : (schema.enum ?? schema.examples ?? [schema.const]);
   return values.filter((value) => value !== undefined).map((value) => ({ label: String(value) }));

@@ -9,6 +9,7 @@ import { Empty, Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { useSettled } from "../parts/settled";
 import { withCode } from "../parts/Todo";
 import { Reason } from "../processors/Reason";
+import { nameInFile } from "./fileName";
 import { titleOf } from "./flow";
 import { PlanDialog } from "./PlanDialog";
 import { countRejected, rejectionMarks } from "./rejections";
@@ -27,9 +28,11 @@ interface EditorProps {
   isNew: boolean;
   /** Fields above the text. */
   children?: ReactNode;
+  /** Gets the pipeline's name when the text becomes a whole file, or that file's name changes. */
+  onName?: (name: string) => void;
 }
 
-export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
+export function Editor({ name, saved, modules, isNew, children, onName }: EditorProps) {
   const [text, setText] = useState(saved);
   const editor = useRef<EditorHandle>(null);
   const checking = useQuery(previewQuery({ name: useSettled(name), text: useSettled(text), modules }));
@@ -51,6 +54,9 @@ export function Editor({ name, saved, modules, isNew, children }: EditorProps) {
   const errors = refusals.length > 0 ? refusals : (preview?.errors ?? []);
   const areErrorsCurrent = refusals.length > 0 || isChecked;
   const change = (next: string) => {
+    const named = nameInFile(next);
+    if (named !== undefined && named !== nameInFile(text)) onName?.(named);
+
     setText(next);
     planning.reset();
   };

@@ -9,6 +9,7 @@ import { Note, QueryState } from "../parts/Notice";
 import "../styles/pipelines.css";
 import { topicsQuery } from "../topics/queries";
 import { Editor } from "./Editor";
+import { nameInFile } from "./fileName";
 import { fitted } from "./fitting";
 import { RECIPES } from "./recipes";
 import { sampleQuery, statusQuery, textQuery } from "./requests";
@@ -44,7 +45,7 @@ export function NewPipelinePage() {
 function NewPipeline({ onlyTopic }: { onlyTopic: string | undefined }) {
   const { recipe: wanted, topic = onlyTopic, name: proposedName = "", text } = newRoute.useSearch();
   const recipe = RECIPES.find(({ id }) => id === wanted) ?? RECIPES[0];
-  const [name, setName] = useState(proposedName);
+  const [name, setName] = useState(proposedName || (nameInFile(text ?? "") ?? ""));
   const isValid = new RegExp(`^${NAME}$`).test(name);
 
   const sample = useQuery(sampleQuery(text === undefined ? topic : undefined));
@@ -70,7 +71,7 @@ function NewPipeline({ onlyTopic }: { onlyTopic: string | undefined }) {
       {start === undefined ? (
         <QueryState query={sample} what="the topic's records" />
       ) : (
-        <Editor key={start} name={isValid ? name : ""} saved={start} modules={NO_MODULES} isNew>
+        <Editor key={start} name={isValid ? name : ""} saved={start} modules={NO_MODULES} isNew onName={setName}>
           <Field label="Name" hint="Letters, digits, underscore and hyphen">
             {(control) => (
               <input {...control} required pattern={NAME} autoComplete="off" value={name} onChange={(event) => setName(event.target.value)} />

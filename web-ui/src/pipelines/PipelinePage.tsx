@@ -45,7 +45,7 @@ export function PipelinePage() {
       >
         {status !== undefined && (
           <>
-            {status.steps.some(({ kind, waiting }) => kind === "aggregate" || waiting) && <CloseWindowsButton />}
+            {holdsResults(status) && <CloseWindowsButton />}
             <Needs right="Alter" on={ofPipeline(pipeline)}>
               <Link className="button" to="/pipelines/$pipeline/edit" params={{ pipeline }}>
                 Edit
@@ -85,6 +85,14 @@ export function PipelinePage() {
       )}
     </CloseWindowsScope>
   );
+}
+
+/** The steps of a table give each result at once. */
+function holdsResults({ steps }: Status): boolean {
+  const table = steps.findIndex(({ kind }) => kind === "table");
+  const before = table < 0 ? steps : steps.slice(0, table);
+
+  return before.some(({ kind, waiting }) => kind === "aggregate" || kind === "sort" || waiting);
 }
 
 function Summary({ status }: { status: Status }) {

@@ -1,4 +1,4 @@
-// The latest results of a pipeline. Results of windows also get a chart.
+// The latest results of a pipeline. Results of windows, and the rows of a table, also get a chart.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi } from "@tanstack/react-router";
 import { useMemo } from "react";
@@ -10,7 +10,7 @@ import { TopicLink } from "../parts/Links";
 import { Empty, Loading, Note, QueryState } from "../parts/Notice";
 import { StreamBadge } from "../parts/StreamBadge";
 import { Lines } from "../processors/Chart";
-import { numericFields } from "../processors/fields";
+import { plottableFields } from "../processors/fields";
 import { FieldSelect } from "../processors/FieldSelect";
 import { type Followed, FollowedResults } from "../processors/FollowedResults";
 import { fitsWindow, hasWindows, type Shape, shapeOf, stepOf } from "../processors/kinds";
@@ -19,14 +19,15 @@ import { searchSelector, type WindowResult } from "../processors/results";
 import { topSeriesOf } from "../processors/series";
 import { useRegistry } from "../schemas/queries";
 import { CloseWindowsButton } from "./CloseWindows";
-import { outputShape } from "./flow";
+import { inputsOf, outputShape, shapingProcessor } from "./flow";
+import { LargestKeys } from "./LargestKeys";
 import type { Status } from "./requests";
-import { ResultRows } from "./ResultRows";
+import { ListItems, ResultRows } from "./ResultRows";
 import type { PipelineSearch } from "./search";
 
 const route = getRouteApi("/pipelines/$pipeline/");
 
-/** A window can have many updates, so a chart reads more records than it keeps. */
+/** A window or a key can have many updates, so a chart reads more records than it keeps. */
 const CHART_LIMITS = { windowsMax: 50_000, backlogMax: 50_000 };
 const WHOLE_CHART_LIMITS = { windowsMax: 400_000 };
 const LIST_LIMITS = { windowsMax: 1000, backlogMax: 1000 };
@@ -35,7 +36,7 @@ const ROWS_MAX = 8;
 const FIELD_SAMPLES = 100;
 
 export function PipelineResults({ status }: { status: Status }) {
-  const processor = status.processors.at(-1)?.name;
+  const processor = shapingProcessor(status.steps, status.processors);
   return (
     <Section title="Latest results">
       {processor === undefined ? <Empty>No processor of the pipeline runs.</Empty> : <Output status={status} processor={processor} />}
@@ -54,7 +55,7 @@ function Output({ status, processor }: { status: Status; processor: string }) {
     <>
       <QueryState query={query} what="the results" />
       {last !== undefined && shape !== undefined && (
-        <FollowedResults key={`${to} ${shape} ${read}`} topic={to} shape={shape} {...(hasWindows(shape) ? chartLimits : LIST_LIMITS)}>
+        <FollowedResults key={`${to} ${shape} ${read}`} topic={to} shape={shape} {...(shape === "records" ? LIST_LIMITS : chartLimits)}>
           {(followed) => <LiveResults {...followed} status={status} last={last} shape={shape} />}
         </FollowedResults>
       )}
@@ -64,13 +65,14 @@ function Output({ status, processor }: { status: Status; processor: string }) {
 
 interface LiveResultsProps extends Followed {
   status: Status;
-  /** The processor that writes the output. */
+  /** The processor that tells the windows of the results. */
   last: Processor;
   shape: Shape;
 }
 
 function LiveResults({ view, state, isPartial, status, last, shape }: LiveResultsProps) {
   const isWindowed = hasWindows(shape);
+  const isTable = shape === "keys";
   const { filter, field: wanted, read } = route.useSearch();
   const navigate = route.useNavigate();
   const change = (part: PipelineSearch) =>
@@ -79,12 +81,6 @@ function LiveResults({ view, state, isPartial, status, last, shape }: LiveResult
   const found = select(view);
   const charted = useMemo(() => (isWindowed ? found.filter((result) => fitsWindow(last, result)) : []), [found, last, isWindowed]);
   const others = view.others > 0 && `Not shown: ${formatQuantity(view.others, "record")} without a window. `;
-  if (view.results.length === 0) {
-    return view.isCaughtUp ? <Empty>No results yet. {others || reasonOf(status, last)}</Empty> : <Loading what="the results" />;
-  }
-  const misfits = isWindowed ? found.length - charted.length : 0;
-  const fields = [...new Set(charted.slice(0, FIELD_SAMPLES).flatMap((result) => Array.from(numericFields(result).keys())))];
-  const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
 
   const isCut = isPartial || view.droppedWindows > 0;
   const readAll = read === undefined && (
@@ -92,6 +88,19 @@ function LiveResults({ view, state, isPartial, status, last, shape }: LiveResult
       Read all results
     </button>
   );
+  const cutNote = shape !== "records" && isCut && (
+    <Note action={readAll}>{isTable ? "Keys without a recent change are left out." : "Older results are left out."}</Note>
+  );
+
+  if (view.results.length === 0) {
+    if (!view.isCaughtUp) return <Loading what="the results" />;
+    if (view.records > view.others) return cutNote || <Empty>Tombstones have deleted all results.</Empty>;
+    return <Empty>No results yet. {others || reasonOf(status, last)}</Empty>;
+  }
+
+  const misfits = isWindowed ? found.length - charted.length : 0;
+  const fields = plottableFields((isTable ? found : charted).slice(0, FIELD_SAMPLES));
+  const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
 
   return (
     <div data-results={view.isCaughtUp ? "caught-up" : "reading"} data-windows={found.length} data-records={view.records}>
@@ -105,17 +114,20 @@ function LiveResults({ view, state, isPartial, status, last, shape }: LiveResult
           Windows that have not closed since the replay still show the results of the earlier run.
         </Note>
       )}
-      {isWindowed && isCut && <Note action={readAll}>Older results are left out.</Note>}
-      {field !== undefined && <KeysChart results={charted} field={field} spansGaps={stepOf(last) === undefined} />}
+      {cutNote}
+      {field !== undefined && isTable && <LargestKeys results={found} field={field} />}
+      {field !== undefined && isWindowed && <KeysChart results={charted} field={field} spansGaps={stepOf(last) === undefined} />}
       {misfits > 0 && <p className="footnote">Not plotted: {formatQuantity(misfits, "result")} with another window size.</p>}
       {found.length === 0 ? (
         <Empty onClear={() => change({ filter: undefined })}>No keys match in the latest results.</Empty>
       ) : (
-        <ResultRows results={found.slice(0, ROWS_MAX)} isWindowed={isWindowed} />
+        <ResultRows results={found.slice(0, ROWS_MAX)} shape={shape} />
       )}
+      {shape !== "records" && <ListItems results={found} />}
       <p className="footnote">
         {!view.isCaughtUp && "Still reading. "}
-        {!isWindowed && isCut && "Older results are left out. "}
+        {shape === "records" && isCut && "Older results are left out. "}
+        {isTable && `${formatQuantity(found.length, "key has", "keys have")} a current value. `}
         {others}
         All results are in <TopicLink topic={status.to} />. <CsvLink topic={status.to} shape={shape} />
       </p>
@@ -158,8 +170,11 @@ function KeysChart({ results, field, spansGaps }: { results: WindowResult[]; fie
   );
 }
 
-function reasonOf({ state, from, steps }: Status, { emit }: Processor): string {
+function reasonOf(status: Status, { emit }: Processor): string {
+  const { state, steps } = status;
+
   if (state !== "running") return `The pipeline's state is “${state.replace("_", " ")}”.`;
-  if ((steps[0]?.received ?? 0) === 0) return `No record of ${from} has reached a step.`;
+  if ((steps[0]?.received ?? 0) === 0) return `No record of ${inputsOf(status).join(" or ")} has reached a step.`;
+  if (steps.some(({ kind, waiting }) => kind === "sort" && waiting)) return "A sorted record appears when its grace period has passed.";
   return `${emit === "final" ? "A result appears when its window closes. " : ""}The steps show where the records are.`;
 }

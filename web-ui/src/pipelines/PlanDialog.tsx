@@ -8,6 +8,7 @@ import { Note, ProblemNotice } from "../parts/Notice";
 import { withCode } from "../parts/Todo";
 import { TypedConfirmation } from "../parts/TypedConfirmation";
 import { control, type Draft, type Plan, putPipeline } from "./requests";
+import { Warning } from "./Warning";
 
 const FAILURE = "Could not apply the pipeline";
 
@@ -130,9 +131,7 @@ function Details({ plan: { action, changes, loses_state: losses, create_topics: 
       <List title="Changes" items={changes} />
       <List title="New topics" items={created} />
       {[...new Set(warnings)].map((warning) => (
-        <Note key={warning} tone="warn">
-          {withCode(warning)}
-        </Note>
+        <Warning key={warning} text={warning} />
       ))}
     </div>
   );

@@ -24,6 +24,7 @@ interface RecordRowsProps<Row> {
 const COLUMN_CHARS_MAX = 36;
 
 const textCell = (text: string | null) => <Folded payload={text === null ? { kind: "null", text: "" } : { kind: "text", text }} />;
+const valueCell = (value: string | null) => (value === null ? <i className="quiet">tombstone</i> : textCell(value));
 
 export function RecordRows<Row extends ShownRecord>({ label, rows, isWindowed, below }: RecordRowsProps<Row>) {
   const columns: Column<Row>[] = [
@@ -35,10 +36,10 @@ export function RecordRows<Row extends ShownRecord>({ label, rows, isWindowed, b
     },
   ];
   const hasLongValues = rows.some(({ value }) => value !== null && value.length > COLUMN_CHARS_MAX);
-  if (!hasLongValues) columns.push({ header: "Value", className: "full mono wrap", cell: ({ value }) => textCell(value) });
+  if (!hasLongValues) columns.push({ header: "Value", className: "full mono wrap", cell: ({ value }) => valueCell(value) });
   const valueBelow = (row: Row) => (
     <>
-      <div className="mono wrap">{textCell(row.value)}</div>
+      <div className="mono wrap">{valueCell(row.value)}</div>
       {below?.(row)}
     </>
   );

@@ -3,13 +3,15 @@ import { useState } from "react";
 import { formatCount, formatQuantity } from "../format";
 import { Choice } from "../parts/Controls";
 import { Marked } from "../parts/Mark";
-import { Empty, Note } from "../parts/Notice";
-import { withCode } from "../parts/Todo";
+import { Empty } from "../parts/Notice";
+import { Folded } from "../processors/EntryRows";
 import { printedText } from "../processors/printed";
 import { Reason } from "../processors/Reason";
 import { titleOf } from "./flow";
 import { RecordRows, type ShownRecord } from "./RecordRows";
 import type { Preview, Sample } from "./requests";
+import { givesUpdates, lastUpdates } from "./updates";
+import { Warning } from "./Warning";
 
 const LIMITS = [
   ["3", "3 records"],
@@ -19,12 +21,12 @@ const LIMITS = [
 
 export function Samples({ preview: { warnings, input, steps } }: { preview: Preview }) {
   const [limit, setLimit] = useState<(typeof LIMITS)[number][0]>("3");
+  const kinds = steps.map(({ kind }) => kind);
+
   return (
     <div className="samples">
       {[...new Set(warnings)].map((warning) => (
-        <Note key={warning} tone="warn">
-          <span className="wrap">{withCode(warning)}</span>
-        </Note>
+        <Warning key={warning} text={warning} />
       ))}
       {/* Below the records of earlier steps, these would be out of sight of the code. */}
       {steps.map((step) => step.logs.length > 0 && <Printed key={step.index} step={step} />)}
@@ -41,6 +43,7 @@ export function Samples({ preview: { warnings, input, steps } }: { preview: Prev
               title={`After ${titleOf(step)}, line ${step.line}`}
               records={step.records}
               rejected={step.rejected}
+              areUpdates={givesUpdates(kinds.slice(0, step.index + 1))}
               limit={Number(limit)}
             />
           ))}
@@ -55,21 +58,31 @@ interface PartProps {
   title: string;
   records: Sample[];
   rejected: Preview["steps"][number]["rejected"];
+  areUpdates?: boolean;
   limit: number;
 }
 
-function Part({ id, title, records, rejected, limit }: PartProps) {
+function Part({ id, title, records, rejected, areUpdates = false, limit }: PartProps) {
   const rejections = rejected.slice(0, limit).map(({ reason, record }, index) => Object.assign(shown(record, index), { reason }));
   const isWindowed = records.some(({ window }) => window);
+
+  const latest = areUpdates ? lastUpdates(records) : records;
+  const tombstones = records.filter(({ value }) => value === null).length;
 
   return (
     <div data-sample={id} data-records={records.length} data-rejected={rejected.length}>
       <div className="controls">
         <h3 className="wrap">{title}</h3>
-        <span className="quiet">{formatQuantity(records.length, "record")}</span>
+        <span className="quiet">
+          {formatQuantity(records.length, "record")}
+          {tombstones > 0 && `, including ${formatQuantity(tombstones, "tombstone")}`}
+        </span>
         {rejected.length > 0 && <Marked tone="warn">{formatCount(rejected.length)} rejected</Marked>}
       </div>
-      {records.length > 0 && <RecordRows label={title} rows={records.slice(0, limit).map(shown)} isWindowed={isWindowed} />}
+      {records.length > 0 && (
+        <RecordRows label={title} rows={latest.slice(0, limit).map(shown)} isWindowed={isWindowed} below={headersLine} />
+      )}
+      {latest.length < records.length && <p className="footnote">Only the last update of each key{isWindowed && " and window"} is shown.</p>}
       {isWindowed && id !== "input" && <p className="footnote">These windows have only the preview's input, so they can lack older records.</p>}
       {rejections.length > 0 && (
         <RecordRows
@@ -102,6 +115,21 @@ function Printed({ step }: { step: Preview["steps"][number] }) {
   );
 }
 
-function shown({ key, value, timestamp_ms: time, window }: Sample, index: number): ShownRecord {
-  return { id: index, key: key ?? null, value: value ?? null, start: window?.start_ms ?? time ?? null };
+type ShownSample = ShownRecord & Pick<Sample, "headers">;
+
+function shown({ key, value, timestamp_ms: time, window, headers }: Sample, index: number): ShownSample {
+  return { id: index, key: key ?? null, value: value ?? null, start: window?.start_ms ?? time ?? null, headers };
+}
+
+function headersLine({ headers }: ShownSample) {
+  // The window has a column.
+  const lines = headers.filter(({ name }) => !name.startsWith("window.")).map(({ name, value }) => `${name}: ${value}`);
+  if (lines.length === 0) return null;
+
+  return (
+    <div className="mono wrap">
+      <i className="quiet">headers </i>
+      <Folded payload={{ kind: "text", text: lines.join(", ") }} />
+    </div>
+  );
 }

@@ -1,14 +1,16 @@
 // The drawing of a running pipeline, from its input at the top to its output. Other topics are at the side of their step.
+import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type CSSProperties, useState } from "react";
 import { formatCount, formatPipelineLag, formatRate } from "../format";
 import { NameList, TopicLink } from "../parts/Links";
 import { Marked } from "../parts/Mark";
 import { Time } from "../parts/Time";
+import { processorStatsQuery } from "../processors/queries";
 import { Reason } from "../processors/Reason";
 import { StateBadge } from "../processors/StateBadge";
 import { CloseWindowsButton } from "./CloseWindows";
-import { inletsOf, titleOf } from "./flow";
+import { type Inlet, inletsOf, inputsOf, titleOf } from "./flow";
 import { NO_HISTORY, rateOf, withReading } from "./rates";
 import type { Stage, Status, Step } from "./requests";
 
@@ -16,25 +18,33 @@ const ARROW_PIXELS_MIN = 2;
 const ARROW_PIXELS_MAX = 8;
 const OUTCOMES = ["dropped", "routed", "late"] as const;
 /** A `wasm` step can have state too. Its processor is then named after it. */
-const KINDS_WITH_STATE = new Set(["aggregate", "dedupe", "join"]);
+const KINDS_WITH_STATE = new Set(["aggregate", "dedupe", "join", "sort"]);
 const KINDS_THAT_CAN_PRINT = new Set(["aggregate", "join", "script", "wasm"]);
+const WAITS: Record<string, string> = {
+  aggregate: "The next window closes when event time reaches",
+  sort: "The next record leaves when event time reaches",
+};
 
 /** `at` is when the status arrived. */
 export function Steps({ status, at }: { status: Status; at: number }) {
-  const { name, from, to, steps, processors } = status;
+  const { name, to, steps, processors } = status;
   const rates = useRates(status, at);
   const rateMax = Math.max(0, ...rates.map(({ sent }) => sent ?? 0));
-  const inlets = inletsOf(name, steps, processors);
-  const arrow = (index: number) => <Arrow rates={rates[index]} rateMax={rateMax} readers={inlets[index]?.readers ?? []} from={from} />;
+  const stateful = useProcessorsWithState();
+
+  const inputs = inputsOf(status);
+  const inlets = inletsOf(inputs, steps, processors);
+  const arrow = (index: number) => <Arrow rates={rates[index]} rateMax={rateMax} inlet={inlets[index]} />;
+
   return (
     <ol className="steps">
       <li>
-        <Topic topic={from} />
+        <Inputs topics={inputs} sources={inlets[0]?.sources ?? []} />
       </li>
       {steps.map((step, position) => (
         <li key={step.index} data-step={step.index} data-received={step.received} data-passed={step.passed}>
           {arrow(position)}
-          <StepBox pipeline={name} step={step} rejecters={inlets[position]?.rejecters ?? []} />
+          <StepBox pipeline={name} step={step} stateful={stateful} rejecters={inlets[position]?.rejecters ?? []} />
           <Side step={step} right={inlets[position]?.right} />
         </li>
       ))}
@@ -44,6 +54,12 @@ export function Steps({ status, at }: { status: Status; at: number }) {
       </li>
     </ol>
   );
+}
+
+/** The names of the processors whose State tab has a store to show. */
+function useProcessorsWithState(): string[] {
+  const processors = useQuery(processorStatsQuery).data?.processors ?? [];
+  return processors.filter(({ processor }) => processor.stores.length > 0).map(({ processor }) => processor.name);
 }
 
 /** The rates at the two ends of an arrow. They differ while a repartition topic between them gains or loses lag. */
@@ -63,31 +79,62 @@ function useRates({ version, steps }: Status, at: number): Rates[] {
   }));
 }
 
-function Topic({ topic }: { topic: string }) {
+/** The lag of a single input is at its arrow. */
+function Inputs({ topics, sources }: { topics: string[]; sources: Stage[] }) {
+  return (
+    <ul className="inputs">
+      {topics.map((topic) => (
+        <li key={topic} data-input={topic}>
+          <Topic topic={topic} reader={topics.length > 1 ? sources.find(({ input }) => input === topic) : undefined} />
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** `verb` tells a screen reader what the step does with the topic. */
+function Topic({ topic, reader, verb }: { topic: string; reader?: Stage; verb?: string }) {
   return (
     <div className="topic">
+      {verb !== undefined && <span className="hidden">{verb} </span>}
       <TopicLink topic={topic} className="name" />
+      {reader !== undefined && (
+        <p>
+          <Lag stage={reader} />
+        </p>
+      )}
     </div>
   );
 }
 
-function Arrow({ rates, rateMax, readers, from }: { rates: Rates | undefined; rateMax: number; readers: Stage[]; from: string }) {
+function Arrow({ rates, rateMax, inlet }: { rates: Rates | undefined; rateMax: number; inlet: Inlet<Stage> | undefined }) {
   const { sent: rate = null, received = null } = rates ?? {};
+  const { sources = [], trackers = [], reader } = inlet ?? {};
+  const source = sources.length === 1 ? sources[0] : undefined;
   const pixels = Math.max(ARROW_PIXELS_MIN, Math.round((ARROW_PIXELS_MAX * (rate ?? 0)) / (rateMax || 1)));
+
   return (
     <div className="down" style={{ "--wide": `${pixels}px` } as CSSProperties}>
       <span data-rate={rate ?? undefined}>{formatRate(rate)} records/s</span>
-      {readers.map((reader) =>
-        reader.input === from ? (
-          <span key={reader.name}>
-            , <Lag stage={reader} />
-          </span>
-        ) : (
-          <p key={reader.name} data-repartition={reader.input}>
-            Repartitioned through <TopicLink topic={reader.input} />,{" "}
-            {received !== null && <span className="nowrap">read at {formatRate(received)} records/s,</span>} <Lag stage={reader} />
-          </p>
-        ),
+      {source !== undefined && (
+        <>
+          , <Lag stage={source} />
+        </>
+      )}
+      {trackers.map((tracker) => (
+        <p key={tracker.name} data-tracker={tracker.name}>
+          Rows are tracked by{" "}
+          <Link className="wrap" to="/processors/$processor" params={{ processor: tracker.name }}>
+            {tracker.name}
+          </Link>
+          , <Lag stage={tracker} />
+        </p>
+      ))}
+      {reader !== undefined && (
+        <p data-repartition={reader.input}>
+          Repartitioned through <TopicLink topic={reader.input} />,{" "}
+          {received !== null && <span className="nowrap">read at {formatRate(received)} records/s,</span>} <Lag stage={reader} />
+        </p>
       )}
     </div>
   );
@@ -101,7 +148,7 @@ function Lag({ stage }: { stage: Stage }) {
   );
 }
 
-function StepBox({ pipeline, step, rejecters }: { pipeline: string; step: Step; rejecters: string[] }) {
+function StepBox({ pipeline, step, stateful, rejecters }: { pipeline: string; step: Step; stateful: string[]; rejecters: string[] }) {
   const { kind, name, line, summary, processor, received, passed, waiting } = step;
   const hasState = KINDS_WITH_STATE.has(kind) || ((kind === "wasm" || kind === "script") && processor === `${pipeline}.${name ?? kind}`);
   const outcomes = OUTCOMES.filter((outcome) => step[outcome] > 0).map((outcome) => `, ${formatCount(step[outcome])} ${outcome}`);
@@ -109,7 +156,7 @@ function StepBox({ pipeline, step, rejecters }: { pipeline: string; step: Step; 
     <div className="step">
       <div className="title">
         <b className="wrap">{titleOf(step)}</b>
-        {hasState && processor && (
+        {hasState && processor && stateful.includes(processor) && (
           <Link to="/processors/$processor/state" params={{ processor }}>
             State
           </Link>
@@ -158,8 +205,7 @@ function Waiting({ kind, waiting }: { kind: string; waiting: NonNullable<Step["w
   const time = reached === null ? "has no event time yet" : <>is at <Time millis={reached} /></>;
   return (
     <p className="quiet" data-waiting={String(needed)}>
-      {kind === "aggregate" ? "The next window closes when event time reaches" : "It waits for event time to reach"}{" "}
-      <Time millis={needed} />.{" "}
+      {WAITS[kind] ?? "It waits for event time to reach"} <Time millis={needed} />.{" "}
       {partition === null ? (
         <>
           <TopicLink topic={topic} /> is read to its end, and {time}. A later record moves its time on. If the pipeline has{" "}
@@ -181,15 +227,7 @@ function Side({ step: { kind, topics }, right }: { step: Step; right: Stage | un
     <ul className={kind === "route" ? "side out" : "side"}>
       {[...new Set(topics)].map((topic) => (
         <li key={topic}>
-          <div className="topic">
-            <span className="hidden">{kind === "route" ? "Writes to" : "Reads"} </span>
-            <TopicLink topic={topic} className="name" />
-            {right !== undefined && (
-              <p>
-                <Lag stage={right} />
-              </p>
-            )}
-          </div>
+          <Topic topic={topic} reader={right} verb={kind === "route" ? "Writes to" : "Reads"} />
         </li>
       ))}
     </ul>

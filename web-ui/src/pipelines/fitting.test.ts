@@ -10,3 +10,11 @@ it.each([
 ])("a recipe is fitted to %s with %s", (topic, value, text) => {
   expect(fitted(RECIPE, topic, [{ value }])).toBe(text);
 });
+
+it.each([
+  ["7", '{"sale_id":7}', "  - table: {}\n"],
+  [null, '{"paid":1,"sale_id":7}', "  - key: value.sale_id\n  - table: {}\n"],
+  [null, '{"shop_id":1,"id":7}', "  - key: value.id\n  - table: {}\n"],
+])("a table is fitted to the key %j with %s", (key, value, text) => {
+  expect(fitted("  - table: {}\n", "sales", [{ key, value }])).toBe(text);
+});

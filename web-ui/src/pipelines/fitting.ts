@@ -1,12 +1,13 @@
 // Rewrites a recipe, which is about orders, for the user's topic.
-import { fieldTypes, isPlainName } from "../editor/fields";
+import { fieldTypes, isPlainName, type SampleRecord } from "../editor/fields";
 
 const MEASURE = "total";
 /** Sums and groups of these are rarely what a user wants. */
 const ID_OR_TIME = /(^|_)(id|at|ts|ms|date|time|timestamp)$/i;
+const TABLE_STEP = "  - table: {}\n";
 
 /** A field of the recipe stays if the sample has it, or has nothing to replace it. */
-export function fitted(recipe: string, topic: string, sample: { value: string | null }[]): string {
+export function fitted(recipe: string, topic: string, sample: SampleRecord[]): string {
   const types = fieldTypes(sample);
   // Other characters could end the YAML value around the name.
   const names = [...types.keys()].filter((name) => /^[\p{L}\p{N}_ ().-]+$/u.test(name));
@@ -20,8 +21,18 @@ export function fitted(recipe: string, topic: string, sample: { value: string | 
   };
 
   return recipe
+    .replace(TABLE_STEP, () => tableSteps(sample, names))
     .replaceAll(/(?<=value|json\(\))\.(total|country|customer)\b/g, access)
     .replaceAll(/(?<=^ *(?:from|to): ).*/gm, (name) => topicScalar(name.replace(/orders?/, topic)));
+}
+
+/** A table rejects records without a key, so those get their id from a field. */
+function tableSteps(sample: SampleRecord[], names: string[]): string {
+  if (sample.length === 0 || sample.some(({ key }) => key !== null)) return TABLE_STEP;
+
+  const other = names.find((name) => isPlainName(name) && /(^ID|_id|[a-z]Id)$/.test(name));
+  const id = names.includes("id") ? "id" : (other ?? "id");
+  return `  - key: value.${id}\n${TABLE_STEP}`;
 }
 
 function topicScalar(name: string): string {

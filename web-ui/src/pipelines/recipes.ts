@@ -43,6 +43,38 @@ to: orders-per-day
 `,
   },
   {
+    id: "top",
+    title: "Top ten",
+    text: `# Lists the ten largest orders of each key, largest first.
+from: orders
+steps:
+  - key: value.country
+  - aggregate:
+      name: top-ten
+      window: { type: global }
+      fields:
+        largest: top(10, value.total, value)
+to: top-orders
+`,
+  },
+  {
+    id: "table",
+    title: "Totals of a changing table",
+    text: `# A record replaces the row of its key, and a tombstone deletes it.
+from: orders
+steps:
+  - table: {}
+  - key: value.country
+  - aggregate:
+      name: totals
+      window: { type: global }
+      fields:
+        rows: count()
+        total: sum(value.total)
+to: order-totals
+`,
+  },
+  {
     id: "route",
     title: "Filter and route",
     text: `# Large orders leave at the route. The others reach the output.

@@ -9,9 +9,10 @@ export function useVocabulary(text: string, preview: Preview | undefined): Vocab
   const topics = useTopicNames();
 
   // A text that is written from the top has its input long before it has a preview.
-  const from = /^from: +["']?([\w.-]+)/m.exec(text)?.[1];
+  const [, list, from] = /^ *from:\s+(\[ *|- +)?["']?([\w.-]+)/m.exec(text) ?? [];
   const sample = useQuery(sampleQuery(topics.find((name) => name === from))).data ?? [];
-  const input = sample.length > 0 ? sample : (preview?.input ?? []);
+  // Only the preview has records of the other topics in a list.
+  const input = sample.length > 0 && list === undefined ? sample : [...sample, ...(preview?.input ?? [])];
 
   return { schema, topics, samples: [input, ...(preview?.steps ?? []).map(({ records }) => records)] };
 }

@@ -7,7 +7,7 @@ import { useColorScheme } from "../parts/settings";
 import { useZone } from "../parts/zone";
 import { formatTime, type Zone } from "../time";
 import { useProcessor } from "./current";
-import { numericFields } from "./fields";
+import { plottableFields } from "./fields";
 import { FieldSelect } from "./FieldSelect";
 import { hasWindows, shapeOf } from "./kinds";
 import { keySelector, type ResultsView } from "./results";
@@ -32,7 +32,7 @@ export function Chart({ resultKey, view, field, onField, onClose }: ChartProps) 
   const figure = useRef<HTMLElement>(null);
   const select = useMemo(() => keySelector(resultKey), [resultKey]);
   const windows = select(view);
-  const fields = [...numericFields(windows.at(-1) ?? { value: null }).keys()];
+  const fields = plottableFields(windows.slice(-1));
   const shown = field ?? fields[0];
   const series = useMemo(() => seriesOf(windows, shown), [windows, shown]);
   const isWindowed = hasWindows(shapeOf(useProcessor()));

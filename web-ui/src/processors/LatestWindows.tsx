@@ -11,7 +11,7 @@ import { Time } from "../parts/Time";
 import { TimeAxis } from "../parts/TimeChart";
 import { type KeyBars, layOut, mostActive, openTest } from "./bars";
 import { useProcessor } from "./current";
-import { numericFields, plottedValue } from "./fields";
+import { numericFields, plottableFields, plottedValue } from "./fields";
 import { FieldSelect } from "./FieldSelect";
 import type { Followed } from "./FollowedResults";
 import type { Task } from "./queries";
@@ -40,7 +40,7 @@ export function LatestWindows({ view, state, isPartial, tasks, stepMs }: Followe
   const [kept, keep] = useState<string[]>([]);
   const shown = mostActive(rows, chart, kept);
   if (view.isCaughtUp && shown.some(({ key }) => !kept.includes(key))) keep(shown.map(({ key }) => key));
-  const fields = [...new Set(shown.flatMap(({ latest }) => Array.from(numericFields(latest).keys())))];
+  const fields = plottableFields(shown.map(({ latest }) => latest));
   const field = fields.find((candidate) => candidate === wanted) ?? fields[0];
   const streamTimes = tasks.map((task) => task.stream_time);
   const liveStart = view.results.findLast(({ arrival }) => arrival > view.caughtUpAt)?.start;

@@ -52,6 +52,22 @@ export function numericFields(result: { value: string | null }): Map<string, str
   return fields;
 }
 
+const ID_OR_TIME_NAME = /(^|_)(id|ts|at|date|timestamp)$|[a-z](Id|At)$|^time$/;
+/** A time between 2001 and 2033, in milliseconds, microseconds or nanoseconds. One in seconds could as well be a total. */
+const UNIX_TIME = /^1(\d{12}|\d{15}|\d{18})$/;
+
+/** The numeric fields of the results. A chart starts with the first, so ids and times come last. */
+export function plottableFields(results: { value: string | null }[]): string[] {
+  const measures = new Set<string>();
+  const others = new Set<string>();
+
+  for (const [name, text] of results.flatMap((result) => Array.from(numericFields(result)))) {
+    if (ID_OR_TIME_NAME.test(name) || UNIX_TIME.test(text)) others.add(name);
+    else measures.add(name);
+  }
+  return [...new Set([...measures, ...others])];
+}
+
 /** The value to draw, or null if there is none. It may be rounded. */
 export function plottedValue(result: { value: string | null }, field: string | undefined): number | null {
   const number = field === undefined ? Number.NaN : Number(numericFields(result).get(field));

@@ -18,9 +18,10 @@ export function isDeployable(module: Module): boolean {
 
 /**
  * What a result replaces. `windows`: the last one of its key and window. `sessions`: the same, and a null update removes
- * the session. `keys`: the last one of its key, and null removes the key. `records`: nothing.
+ * the session. `window-rows`: the same, and any null removes the window. `keys`: the last one of its key, and null removes
+ * the key. `records`: nothing.
  */
-export type Shape = "windows" | "sessions" | "keys" | "records";
+export type Shape = "windows" | "sessions" | "window-rows" | "keys" | "records";
 
 export function shapeOf({ window, join, table }: Processor): Shape {
   if (window?.type === "session") return "sessions";
@@ -30,11 +31,11 @@ export function shapeOf({ window, join, table }: Processor): Shape {
 }
 
 export function hasWindows(shape: Shape): boolean {
-  return shape === "windows" || shape === "sessions";
+  return shape === "windows" || shape === "sessions" || shape === "window-rows";
 }
 
 /** What a row of the results is called. */
-export const ROW_NOUNS: Record<Shape, string> = { windows: "window", sessions: "session", keys: "key", records: "result" };
+export const ROW_NOUNS: Record<Shape, string> = { windows: "window", sessions: "session", "window-rows": "window", keys: "key", records: "result" };
 
 const DAY_MS = 86_400_000;
 const CALENDAR_MS = { day: DAY_MS, week: 7 * DAY_MS, month: (365.25 / 12) * DAY_MS };

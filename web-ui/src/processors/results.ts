@@ -145,7 +145,7 @@ export class Results {
   }
 
   private isTombstone({ value, kind }: WindowResult): boolean {
-    return value === null && (this.shape === "keys" || (this.shape === "sessions" && kind === "update"));
+    return value === null && (this.shape === "keys" || this.shape === "window-rows" || (this.shape === "sessions" && kind === "update"));
   }
 
   private caughtUp(): void {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { axisRange, legendValue, lonePoints, seriesOf, topSeriesOf } from "./series";
+import { axisRange, largestKeys, legendValue, lonePoints, seriesOf, topSeriesOf } from "./series";
 
 const NANOS = 1_700_000_000_123_456_789n;
 const windowAt = (start: number | bigint, n: string) => ({ start, value: `{"n":${n}}` });
@@ -67,4 +67,12 @@ describe("a line", () => {
   it("keeps the points between its gaps", () => {
     expect(lonePoints([0, null, 1, 2, null, 3])).toEqual([0, 5]);
   });
+});
+
+it("the bars of a table are its largest values, with their digits", () => {
+  const values = { a: '{"n":-3}', b: '{"n":1.0}', c: '{"n":4.00}', d: '{"other":9}' };
+  const { largest, keyCount } = largestKeys(Object.entries(values).map(([key, value]) => ({ id: key, key, value })), "n");
+
+  expect(largest.map(({ key, text, share }) => [key, text, share])).toEqual([["c", "4.00", 1], ["b", "1.0", 0.25], ["a", "-3", 0]]);
+  expect(keyCount).toBe(3);
 });

@@ -1,12 +1,13 @@
 // Turns the windows of one key, or of the largest keys, into the points of a chart.
 import { compareMillis, isDate, type Millis } from "../time";
-import { plottedValue } from "./fields";
+import { numericFields, plottedValue } from "./fields";
 import type { WindowResult } from "./results";
 
 /** The space on each side of a single point: five minutes on a date axis. */
 const SINGLE_POINT_MARGIN = 300;
 /** One for each `--series` color in tokens.css. */
 const LINES_MAX = 5;
+const BARS_MAX = 10;
 
 export interface Series {
   points: [x: number[], ...lines: (number | null)[][]];
@@ -57,6 +58,33 @@ export function topSeriesOf(results: KeyedWindow[], field: string | undefined): 
     keys: top.map(({ key }) => key),
     keyCount: ranked.length,
   };
+}
+
+export interface KeyValue {
+  id: string;
+  key: string;
+  /** The number as it is stored. */
+  text: string;
+  /** The length of its bar, from 0 to 1. A negative value has none. */
+  share: number;
+}
+
+/** The results with the largest values of the field, largest first. `keyCount` is the number of those that have the field. */
+export function largestKeys(results: Pick<WindowResult, "id" | "key" | "value">[], field: string): { largest: KeyValue[]; keyCount: number } {
+  const valued = results.flatMap((result) => {
+    const number = plottedValue(result, field);
+    return number === null ? [] : { result, number };
+  });
+  const top = valued.toSorted((a, b) => b.number - a.number || (a.result.key < b.result.key ? -1 : 1)).slice(0, BARS_MAX);
+
+  const max = top[0]?.number ?? 0;
+  const largest = top.map(({ result, number }) => ({
+    id: result.id,
+    key: result.key,
+    text: numericFields(result).get(field) ?? "",
+    share: number > 0 ? number / max : 0,
+  }));
+  return { largest, keyCount: valued.length };
 }
 
 function axisOf<Item extends { start: Millis }>(windows: Item[]): { plotted: Item[]; x: number[]; origin: Millis | null } {

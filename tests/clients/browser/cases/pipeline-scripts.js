@@ -169,7 +169,7 @@ test("pipelines_changed_code_is_applied_with_a_replay", async (browser) => {
   assert.deepEqual(requests.map((request) => request.split("/").at(-1)), ["pause", topic, "replay"]);
 
   await checkLayout(page, "script-replayed", page.locator('[data-field="more"]'));
-  assert.ok(await page.locator(".field-table").evaluate((table) => table.scrollWidth <= table.clientWidth));
+  assert.ok(await page.locator(".field-table").first().evaluate((table) => table.scrollWidth <= table.clientWidth));
   await api.call("DELETE", path);
 });
 

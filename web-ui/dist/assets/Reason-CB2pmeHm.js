@@ -1,1 +1,0 @@
-import{Jn as e,en as t}from"./shared-DJHi2O2-.js";import{o as n,p as r}from"./index-ugLU94ft.js";function i({text:i}){let[a]=e();return t(r(n(i),a))}export{i as t};
