@@ -4,15 +4,20 @@ The default scenario and those beside each kind of Kafka cluster have every seve
 """
 
 import contextlib
+import functools
+from collections.abc import Callable
 
 from tests.cluster.other_clusters import hosted_kafka, redpanda_versions
-from tests.cluster.steps.pipelines import Pipelines, Ten
+from tests.cluster.steps.pipelines import Comparison, Pipelines, Ten
 from tests.cluster.steps.scenario import extended_scenario, scenario
 from tests.cluster.workers import apache_kafka, expect_members, start_workers
+from tests.harness.cluster import Cluster, Node
 
 ONE_NODE = {"transaction.state.log.num.partitions": 3}
 THREE_NODES = ONE_NODE | {"default.replication.factor": 3, "min.insync.replicas": 2}
 LIVE_PARTS = 100
+# Takes the number of parts in which the input is written.
+Compare = Callable[[int], Comparison]
 
 
 def on_nodes(cluster, count):
@@ -27,89 +32,93 @@ def on_two_workers(cluster):
         yield Pipelines(cluster.directory, kafka.bootstrap, lambda: cluster.workers[0])
 
 
-def live(pipelines):
-    ten = Ten(pipelines, flights_one_in=1, parts=LIVE_PARTS)
-    ten.apply()
+def flights(pipelines: Pipelines, flights_one_in: int = 1) -> Compare:
+    return functools.partial(Ten, pipelines, flights_one_in)
+
+
+def live(compare: Compare) -> None:
+    comparison = compare(LIVE_PARTS)
+    comparison.apply()
     for _ in range(LIVE_PARTS):
-        ten.write()
-    ten.check()
+        comparison.write()
+    comparison.check()
 
 
-def backlog(pipelines):
-    ten = Ten(pipelines, flights_one_in=1, parts=1)
-    ten.write()
-    ten.apply()
-    ten.check()
+def backlog(compare: Compare) -> None:
+    comparison = compare(1)
+    comparison.write()
+    comparison.apply()
+    comparison.check()
 
 
-def killed(cluster, pipelines, flights_one_in, victims):
+def killed(cluster: Cluster, compare: Compare, victims: list[Node]) -> None:
     """A third of the input is a backlog. Other nodes get records while a victim is down."""
-    ten = Ten(pipelines, flights_one_in, parts=3 * len(victims))
-    ten.write(len(victims))
-    ten.apply()
+    comparison = compare(3 * len(victims))
+    comparison.write(len(victims))
+    comparison.apply()
     for victim in victims:
-        ten.write()
+        comparison.write()
         victim.kill()
         if not cluster.brokers:
             cluster.start()
-        ten.write()
+        comparison.write()
         if not victim.is_up:
             cluster.start()
         victim.wait_caught_up()
-    ten.check()
+    comparison.check()
 
 
 @scenario
 def backlog_and_a_kill_on_one_node(cluster, _admin):
-    killed(cluster, on_nodes(cluster, 1), flights_one_in=7, victims=cluster.brokers)
+    killed(cluster, flights(on_nodes(cluster, 1), flights_one_in=7), victims=cluster.brokers)
 
 
 @extended_scenario
 def live_on_one_node(cluster, _admin):
-    live(on_nodes(cluster, 1))
+    live(flights(on_nodes(cluster, 1)))
 
 
 @extended_scenario
 def backlog_on_one_node(cluster, _admin):
-    backlog(on_nodes(cluster, 1))
+    backlog(flights(on_nodes(cluster, 1)))
 
 
 @extended_scenario
 def kills_on_one_node(cluster, _admin):
-    killed(cluster, on_nodes(cluster, 1), flights_one_in=1, victims=cluster.brokers * 5)
+    killed(cluster, flights(on_nodes(cluster, 1)), victims=cluster.brokers * 5)
 
 
 @extended_scenario
 def kills_on_a_node_whose_tasks_must_take_turns(cluster, _admin):
     [node] = cluster.form(combined=1, settings=ONE_NODE | {"millstream.memory.bytes": 64 << 20})
-    killed(cluster, Pipelines(cluster.directory, cluster.bootstrap, lambda: node), flights_one_in=1, victims=[node] * 2)
+    killed(cluster, flights(Pipelines(cluster.directory, cluster.bootstrap, lambda: node)), victims=[node] * 2)
 
 
 @extended_scenario
 def live_on_three_nodes(cluster, _admin):
-    live(on_nodes(cluster, 3))
+    live(flights(on_nodes(cluster, 3)))
 
 
 @extended_scenario
 def backlog_on_three_nodes(cluster, _admin):
-    backlog(on_nodes(cluster, 3))
+    backlog(flights(on_nodes(cluster, 3)))
 
 
 @extended_scenario
 def kills_on_three_nodes(cluster, _admin):
-    killed(cluster, on_nodes(cluster, 3), flights_one_in=1, victims=cluster.brokers)
+    killed(cluster, flights(on_nodes(cluster, 3)), victims=cluster.brokers)
 
 
 @extended_scenario
 def live_on_workers_beside_kafka(cluster, _admin):
     with on_two_workers(cluster) as pipelines:
-        live(pipelines)
+        live(flights(pipelines))
 
 
 @extended_scenario
 def backlog_on_workers_beside_kafka(cluster, _admin):
     with on_two_workers(cluster) as pipelines:
-        backlog(pipelines)
+        backlog(flights(pipelines))
 
 
 @extended_scenario

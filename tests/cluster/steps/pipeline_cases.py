@@ -1,5 +1,6 @@
 """The pipelines in tests/cases/pipelines, their input, and the results that SQLite computes for them. Needs no node."""
 
+import abc
 import base64
 import collections
 import csv
@@ -10,16 +11,17 @@ import hashlib
 import itertools
 import json
 import math
+import pathlib
 import re
 import sqlite3
 import zlib
 import zoneinfo
+from typing import Any
 
 from tests.feed import datasets
 from tests.harness import server as harness
 
 FOLDER = harness.TESTS / "cases" / "pipelines"
-NAMES = sorted(path.stem for path in FOLDER.glob("*.sql"))
 MINUTE_MS, HOUR_MS, DAY_MS = 60_000, 3_600_000, 86_400_000
 # Each partition that has records ends with one at this time, which closes all earlier windows.
 CLOSING = datetime.datetime(2012, 1, 1)
@@ -104,16 +106,21 @@ def airports():
     return [Record("airports", zlib.adler32(key.encode()) % 2, key, value) for key, value in changes]
 
 
-class Input:
-    """`table` is written before the pipelines start. `events` are in the order of time, partition and offset."""
+class Cases(abc.ABC):
+    """A folder with topics.yaml, and with NAME.yaml and NAME.sql for each pipeline.
 
-    def __init__(self, flights_one_in):
-        datasets.install()
-        departures, prices = flights(flights_one_in), stocks()
-        self.table = airports()
-        self.events = sorted(
-            [*departures, *arrivals(departures), *prices, *targets(prices)], key=lambda it: (it.time, it.partition)
-        )
+    `table` is written before the pipelines start. `events` are in the order of their time.
+    """
+
+    def __init__(self, folder: pathlib.Path, table: list[Record], events: list[Record]) -> None:
+        self.folder = folder
+        self.names = sorted(path.stem for path in folder.glob("*.sql"))
+        self.table = table
+        self.events = events
+
+    @abc.abstractmethod
+    def database(self) -> Any:
+        """A new connection, with a table for each topic."""
 
     def parts(self, count):
         """Cuts the events between two times, so that a pause between parts cannot change a result."""
@@ -124,6 +131,39 @@ class Input:
             parts[done * count // len(self.events)] += records
             done += len(records)
         return parts
+
+    def outputs(self) -> list[str]:
+        return [topic for name in self.names for _, topic in QUERY.findall((self.folder / f"{name}.sql").read_text())]
+
+    def expected(self, database: Any, name: str) -> dict[str, "Expected"]:
+        """The results of one pipeline in each of its output topics."""
+        preamble, *queries = QUERY.split((self.folder / f"{name}.sql").read_text())
+        for statement in statements(preamble):
+            database.execute(statement)
+
+        found = {}
+        for is_latest, topic, query in zip(*[iter(queries)] * 3):
+            cursor = database.execute(query)
+            columns = [column[0] for column in cursor.description]
+            results = [result_of(dict(zip(columns, row))) for row in cursor.fetchall()]
+            assert results, f"{name}.sql expects nothing in {topic}"
+            found[topic] = Expected(results, bool(is_latest), has_keys="key" in columns)
+        return found
+
+
+def statements(script: str) -> list[str]:
+    return re.split(r";$", script, flags=re.M)
+
+
+class Input(Cases):
+    """The real data of tests/cases/pipelines. Events of one time are in the order of partition and offset."""
+
+    def __init__(self, flights_one_in: int) -> None:
+        datasets.install()
+        departures = flights(flights_one_in)
+        prices = stocks()
+        events = [*departures, *arrivals(departures), *prices, *targets(prices)]
+        super().__init__(FOLDER, airports(), sorted(events, key=lambda event: (event.time, event.partition)))
 
     def database(self):
         database = sqlite3.connect(":memory:", detect_types=sqlite3.PARSE_COLNAMES)
@@ -146,18 +186,6 @@ class Input:
             database.execute(f"CREATE INDEX index_{number} ON {index}")
         return database
 
-    def expected(self, names=NAMES):
-        """The `Expected` results of each output topic."""
-        database, found = self.database(), {}
-        for name in names:
-            preamble, *queries = QUERY.split((FOLDER / f"{name}.sql").read_text())
-            database.executescript(preamble)
-            for is_latest, topic, query in zip(*[iter(queries)] * 3):
-                cursor = database.execute(query)
-                columns = [it[0] for it in cursor.description]
-                found[topic] = Expected([result_of(dict(zip(columns, row))) for row in cursor], bool(is_latest))
-                assert found[topic].results, f"{name}.sql expects nothing in {topic}"
-        return found
 
 
 INDEXES = (
@@ -210,7 +238,7 @@ SQL_FUNCTIONS = {
 
 def result_of(row):
     """The column `value` has the whole value as JSON. Without it, the columns other than `key` are the fields."""
-    key = row.pop("key")
+    key = row.pop("key", None)
     if "value" in row:
         return key, json.loads(row["value"])
     return key, {name: Range(*json.loads(it)) if isinstance(it, bytes) else it for name, it in row.items()}
@@ -224,12 +252,16 @@ def frozen(value):
 
 
 class Expected:
-    """The keys and values in one topic, in any order. With `is_latest`, only the last result of each window counts."""
+    """The keys and values in one topic, in any order. With `is_latest`, only the last result of each window counts.
+
+    Without `has_keys`, only the values are compared.
+    """
 
     SHOWN_MAX = 3
 
-    def __init__(self, results, is_latest=False):
+    def __init__(self, results, is_latest=False, has_keys=True):
         self.results, self.is_latest = results, is_latest
+        self._has_keys = has_keys
         fields = (field for _, value in results if isinstance(value, dict) for field in value.items())
         self._approximate = {name for name, it in fields if isinstance(it, Range)}
         self._counts = collections.Counter(map(self._exact_part, results))
@@ -240,7 +272,7 @@ class Expected:
         key, value = result
         if isinstance(value, dict):
             value = {name: "~" if name in self._approximate else it for name, it in value.items()}
-        return key, frozen(value)
+        return key if self._has_keys else None, frozen(value)
 
     def differences(self, records):
         """Takes the key, the value and the window's start of each record. Returns nothing if they are right."""

@@ -10,7 +10,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, To
 
 from tests.cluster.steps import pipeline_cases
 from tests.cluster.steps.load import client_config
-from tests.cluster.steps.pipeline_cases import FOLDER, NAMES, compact
+from tests.cluster.steps.pipeline_cases import Cases, Expected, compact
 from tests.cluster.steps.scenario import equal
 from tests.harness import server as harness
 from tests.harness.api_client import ApiClient, Unreachable
@@ -157,38 +157,63 @@ def total(status, counter):
     return sum(step[counter] for step in status["steps"])
 
 
-class Ten:
-    """The ten pipelines of tests/cases/pipelines on real data. The input is written in `parts` of equal size."""
+class Comparison:
+    """Runs the pipelines of some `Cases`, and compares their results with SQL. The input is written in `parts` of equal size."""
 
-    def __init__(self, pipelines, flights_one_in, parts):
-        if not (harness.ROOT / "target" / "plugins" / "deduplicate.wasm").exists():
-            subprocess.run(["cargo", "xtask", "plugins"], cwd=harness.ROOT, check=True)
-        self._pipelines, self._input = pipelines, pipeline_cases.Input(flights_one_in)
-        self._expected, self._parts = self._input.expected(), collections.deque(self._input.parts(parts))
+    def __init__(self, pipelines: Pipelines, cases: Cases, parts: int, watched: list[str]) -> None:
+        """Each part must give a result in one of the `watched` topics."""
+        self._pipelines = pipelines
+        self._cases = cases
+        self._parts = collections.deque(cases.parts(parts))
+        self._watched = watched
         self._reader = None
-        pipelines.command("apply", FOLDER / "topics.yaml")
-        pipelines.writer.write(self._input.table)
 
-    def apply(self):
-        for name in NAMES:
-            self._pipelines.command("apply", FOLDER / f"{name}.yaml")
-        self._reader = Reader(self._pipelines.bootstrap, self._expected)
+        pipelines.command("apply", cases.folder / "topics.yaml")
+        pipelines.writer.write(cases.table)
 
-    def write(self, parts=1):
+    def apply(self) -> None:
+        for name in self._cases.names:
+            self._pipelines.command("apply", self._cases.folder / f"{name}.yaml")
+        self._reader = Reader(self._pipelines.bootstrap, self._watched)
+
+    def write(self, parts: int = 1) -> None:
         """Once the pipelines run, this returns at their next result, while most of them are still at work."""
         before = self._reader and self._reader.poll()
         self._pipelines.writer.write([record for _ in range(parts) for record in self._parts.popleft()])
         if self._reader:
             until(self._reader.poll, "there is a new result", lambda count: count > before, RESULT_SECONDS_MAX)
 
-    def check(self):
+    def check(self) -> None:
         assert not self._parts, "some of the input is not written"
         self._reader.close()
-        statuses = self._pipelines.expect(NAMES, self._expected)
-        for name, status in statuses.items():
-            letters = [self._expected.get(it["dead_letter_topic"]) for it in status["processors"]]
-            rejected = sum(len(it.results) for it in letters if it)
-            equal((0, rejected), (total(status, "late"), total(status, "rejected")), f"the late and rejected records of {name}")
-            equal([], status["faults"], f"the faults of {name}")
-        flights = sum(it.topic == "flights" for it in self._input.events)
-        equal(flights, statuses["labels"]["steps"][0]["received"], "the flights that the first step has counted")
+
+        # One pipeline at a time, because the results of all may not fit in memory.
+        with contextlib.closing(self._cases.database()) as database:
+            for name in self._cases.names:
+                self._check_pipeline(name, self._cases.expected(database, name))
+
+    def _check_pipeline(self, name: str, expected: dict[str, Expected]) -> None:
+        status = self._pipelines.expect([name], expected)[name]
+
+        letters = [expected.get(processor["dead_letter_topic"]) for processor in status["processors"]]
+        rejected = sum(len(topic.results) for topic in letters if topic)
+        equal((0, rejected), (total(status, "late"), total(status, "rejected")), f"the late and rejected records of {name}")
+        equal([], status["faults"], f"the faults of {name}")
+
+
+class Ten(Comparison):
+    """The ten pipelines of tests/cases/pipelines on real data."""
+
+    def __init__(self, pipelines: Pipelines, flights_one_in: int, parts: int) -> None:
+        if not (harness.ROOT / "target" / "plugins" / "deduplicate.wasm").exists():
+            subprocess.run(["cargo", "xtask", "plugins"], cwd=harness.ROOT, check=True)
+
+        cases = pipeline_cases.Input(flights_one_in)
+        super().__init__(pipelines, cases, parts, watched=cases.outputs())
+
+    def check(self) -> None:
+        super().check()
+
+        flights = sum(event.topic == "flights" for event in self._cases.events)
+        counted = self._pipelines.settle("labels")["steps"][0]["received"]
+        equal(flights, counted, "the flights that the first step has counted")
