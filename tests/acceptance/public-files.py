@@ -13,6 +13,8 @@ import subprocess
 import sys
 import tempfile
 
+import duckdb
+
 from tests.feed import datasets, public_files
 from tests.harness import server
 
@@ -44,7 +46,7 @@ def compare_column(cells, kind, theirs):
     return None
 
 
-def compare(duckdb, path, rows):
+def compare(path, rows):
     """Returns the number of compared sums, and the intended differences."""
     is_json = path.suffix == ".json"
     if is_json:
@@ -70,13 +72,13 @@ def compare(duckdb, path, rows):
     return sums, [f"{', '.join(names)}: {reason}" for reason, names in reasons.items() if reason]
 
 
-def passes(duckdb, node, topic, path):
+def passes(node, topic, path):
     items = ["--items", ITEMS[path.name]] if path.name in ITEMS else []
     loaded = millstream(node, "load", topic, path, *items)
     try:
         assert loaded.returncode == 0, loaded.stderr
         rows = [json.loads(line) for line in millstream(node, "consume", topic, "--exit", "-f", "%v\\n").stdout.split("\n")[:-1]]
-        sums, reasons = compare(duckdb, path, rows)
+        sums, reasons = compare(path, rows)
     except AssertionError as error:
         print(f"FAILED  {path.name}: {error}", flush=True)
         return False
@@ -88,7 +90,7 @@ def passes(duckdb, node, topic, path):
 
 def main(word=""):
     datasets.install()
-    duckdb = public_files.install()
+    public_files.install()
     folders = [datasets.FILES, public_files.FLIGHTS.parent, public_files.SPECTRUM]
     paths = [path for folder in folders for path in sorted(folder.glob(f"*{word}*" if word else "*"))]
     paths = [path for path in paths if path.suffix in (".csv", ".tsv", ".json")]
@@ -97,7 +99,7 @@ def main(word=""):
         node = server.make("millstream", directory).start()
         try:
             server.wait_for(lambda: "Kafka clients: " in node.log_file.read_text(), "the node is ready")
-            results = [passes(duckdb, node, f"file-{number}", path) for number, path in enumerate(paths)]
+            results = [passes(node, f"file-{number}", path) for number, path in enumerate(paths)]
         finally:
             node.kill()
 

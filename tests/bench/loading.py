@@ -21,6 +21,8 @@ import tempfile
 import time
 from collections.abc import Iterator
 
+import duckdb
+
 from tests.bench import http_node, measure
 from tests.bench.clients import ClientError
 from tests.bench.report import Verdict, ratio_verdict
@@ -82,7 +84,7 @@ def load(path: pathlib.Path, rows: int, options: list[str]) -> Load:
 
 
 def compare_loads(directory: pathlib.Path) -> Iterator[Verdict]:
-    duckdb = public_files.install()
+    public_files.install()
     small, large, lines = directory / "small.csv", directory / "large.csv", directory / "large.jsonl"
     small_rows = write_flights(small, LARGE_BYTES // 10)
     large_rows = write_flights(large, LARGE_BYTES)
