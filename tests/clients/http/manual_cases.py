@@ -76,7 +76,7 @@ def pipeline_examples(page):
             (page.shell.directory / names[-1]).write_text(text)
         elif language == "sh" and "millstream apply" in text:
             outputs = [(it, page.run(it)) for it in commands_in(text)]
-            printed = "".join(output for command, output in outputs if "topic consume" in command)
+            printed = "".join(output for command, output in outputs if re.search("topic (consume|export)", command))
         elif language == "text":
             # The keys of a window have no order.
             equal(sorted(text.splitlines()), sorted(printed.splitlines()))
@@ -130,7 +130,7 @@ def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
     with reader() as shell, Page("docs/reference/pipelines.md", shell) as page:
         with Page("docs/processing/recipes.md", shell) as recipes:
             names = pipeline_examples(recipes)
-        equal(7, len(names))
+        equal(9, len(names))
         shell.run(page.take("close-windows").replace("NAME", "visits"))
         equal([2, 1], [visit["pages"] for visit in values(read("visits"))])
         with Page("docs/processing/testing.md", shell) as testing:
