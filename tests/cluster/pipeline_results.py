@@ -36,10 +36,10 @@ def flights(pipelines: Pipelines, flights_one_in: int = 1) -> Compare:
     return functools.partial(Ten, pipelines, flights_one_in)
 
 
-def live(compare: Compare) -> None:
-    comparison = compare(LIVE_PARTS)
+def live(compare: Compare, parts: int = LIVE_PARTS) -> None:
+    comparison = compare(parts)
     comparison.apply()
-    for _ in range(LIVE_PARTS):
+    for _ in range(parts):
         comparison.write()
     comparison.check()
 

@@ -144,6 +144,13 @@ def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
 
 
 @case
+def the_nexmark_example_gives_the_results_that_its_page_shows():
+    with reader() as shell, Page("examples/nexmark/README.md", shell) as page:
+        shutil.copytree(server.ROOT / "examples/nexmark", shell.directory, dirs_exist_ok=True)
+        page.run_all()
+
+
+@case
 def the_pipeline_of_the_page_on_reprocessing_is_corrected_redriven_and_replayed():
     with reader() as shell, Page("docs/processing/reprocessing.md", shell) as page:
         page.run_all()

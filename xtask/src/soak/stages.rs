@@ -82,6 +82,7 @@ const LONG: &[Stage] = &[
         "other_clusters",
     ]),
     Stage::new("pipelines", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "pipeline_results"]),
+    Stage::new("nexmark", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "nexmark"]),
     Stage::new("memory", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "memory"]),
     Stage::new("cluster", 4 * HOUR, &["tests/cluster/run"]).with_defaults(&["--all", "--kafka-tools"]),
     Stage::new("released", HOUR, &["tests/released/run"]).with_defaults(&["--only", "sdk-python"]),

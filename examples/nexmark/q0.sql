@@ -1,0 +1,2 @@
+-- results: q0
+SELECT auction, bidder, price, ts, extra FROM bids;
