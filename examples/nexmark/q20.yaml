@@ -6,6 +6,6 @@ pipelines:
     steps:
       - key: [partition, offset]
       - table: {}
-      - join: { topic: auctions, type: table-table, on: value.auction, as: lot }
+      - join: { topic: auctions, on: value.auction, as: lot }
       - filter: value.lot.category == 10
     to: q20

@@ -6,7 +6,7 @@ pipelines:
     steps:
       - table: {}
       - filter: value.category == 10
-      - join: { topic: persons, type: table-table, on: value.seller, as: person }
+      - join: { topic: persons, on: value.seller, as: person }
       - filter: value.person.state in ["OR", "ID", "CA"]
       - map:
           name: value.person.name
