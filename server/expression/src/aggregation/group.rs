@@ -33,6 +33,9 @@ const TIE_BYTES_MAX: usize = 128;
 /// Stands for a list of `top` that is not known. No list begins so.
 const UNKNOWN_LIST: &[u8] = &[0];
 
+/// A key and its value.
+type IndexEntry = (Vec<u8>, Vec<u8>);
+
 /// The sorted entries that belong to one group.
 pub trait Index {
     fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Error>;
@@ -41,7 +44,7 @@ pub trait Index {
     fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error>;
 
     /// Up to `limit` of the first entries whose keys begin with `prefix` and are not below `from`. Empty only if there is none.
-    fn scan(&mut self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>, Error>;
+    fn scan(&mut self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<IndexEntry>, Error>;
 }
 
 /// After an error of the index or for damaged bytes, the group must be read again.

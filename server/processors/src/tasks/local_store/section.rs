@@ -7,6 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use deployment::ProcessorName;
+use fjall::config::PartitioningPolicy;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 use model::PartitionIndex;
 use streams::StoreError;
@@ -28,7 +29,13 @@ pub(super) struct Section {
 }
 
 pub(super) fn keyspace(database: &Database, name: &str, memtable_bytes: u64) -> Result<Keyspace, StoreError> {
-    let options = || KeyspaceCreateOptions::default().max_memtable_size(memtable_bytes);
+    // The filter or the index of a large table does not fit into the block cache in one piece. Each lookup would read all of it again.
+    let options = || {
+        KeyspaceCreateOptions::default()
+            .max_memtable_size(memtable_bytes)
+            .filter_block_partitioning_policy(PartitioningPolicy::all(true))
+            .index_block_partitioning_policy(PartitioningPolicy::all(true))
+    };
     database.keyspace(name, options).map_err(failed)
 }
 
