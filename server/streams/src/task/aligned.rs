@@ -118,7 +118,8 @@ impl Operator for Aggregation {
 
     fn catch_up(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
         self.close_due(step)?;
-        self.continue_emission(step)
+        self.continue_emission(step)?;
+        Ok(self.sweeper.sweep(&mut self.core, step)?)
     }
 
     fn emit_if_due(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {

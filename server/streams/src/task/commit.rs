@@ -29,6 +29,9 @@ const OUTPUT_STEP_BYTES: usize = 1 << 20;
 const TRANSACTION_COST_FACTOR: u32 = 4;
 const SLOW_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
+/// How long an idle task waits before it deletes further members of sets.
+const DELETION_PAUSE: Duration = Duration::from_millis(50);
+
 /// Changes since the last commit, apart from the panes in the cache.
 #[derive(Default)]
 pub(super) struct Uncommitted {
@@ -67,7 +70,7 @@ impl Core {
         Ok(())
     }
 
-    /// When the next update, commit or checkpoint is due.
+    /// When the next update, commit, checkpoint or deletion is due.
     pub(super) fn deadline(&self) -> Option<Monotonic> {
         let (schedule, options) = (&self.schedule, &self.options);
         let actions = [
@@ -81,8 +84,10 @@ impl Core {
             ),
         ];
         let outstanding = actions.into_iter().filter(|(is_outstanding, ..)| *is_outstanding);
+        let deletion = self.owes_deletions.then(|| schedule.now().plus(DELETION_PAUSE));
         outstanding
             .map(|(_, action, interval)| schedule.next(action, interval))
+            .chain(deletion)
             .min()
     }
 

@@ -150,6 +150,8 @@ pub(super) struct Core {
     pub emitted_below: Offset,
     /// Whether `entries` may have updates that wait for the next interval.
     pub has_unemitted_entries: bool,
+    /// Whether `entries` may have members of sets that are still to be deleted.
+    pub owes_deletions: bool,
     pub counters: Counters,
     pub tally: Tally,
     /// The offsets of an input that were deleted unread. They are counted once the position has passed them.

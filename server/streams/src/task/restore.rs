@@ -188,6 +188,7 @@ impl Restoration {
             last_row: None,
             emitted_below: progress.emitted_below,
             has_unemitted_entries: false,
+            owes_deletions: false,
             counters: progress.counters,
             stored_time: progress.stream_time.max(tally.withheld_time),
             withholds_time: stage.is_some(),

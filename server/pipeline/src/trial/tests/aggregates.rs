@@ -1,6 +1,7 @@
 //! Exact sets in all types of windows, and edits of an aggregate's fields.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use deployment::{Deployment, ProcessorName};
 use model::Timestamp;
@@ -87,8 +88,9 @@ impl Running {
         changes.join("\n")
     }
 
-    /// The size of the task's changelog, without deleted keys.
+    /// The size of the task's changelog, without deleted keys, after it has been idle for a while.
     fn stored_entries(&mut self) -> usize {
+        self.trial.wait(Duration::from_secs(600)).unwrap();
         self.trial.flush(0).unwrap();
         self.trial.stored_keys(0)
     }
@@ -110,6 +112,10 @@ fn an_exact_set_outgrows_the_state_of_one_key_and_is_deleted_with_its_window() {
 
     running.push("a", 1, 86_400_000);
     assert_eq!(running.feed([]), r#"{"n":1}"#);
+    assert!(
+        running.trial.stored_keys(0) > 3_000,
+        "the result has not waited for the deletion"
+    );
     assert_eq!(running.stored_entries(), 3, "the progress, one window and one member");
 }
 

@@ -28,8 +28,6 @@ pub(super) struct Advance {
 impl Aggregation {
     /// Closes all expired panes.
     pub(super) fn close_due(&mut self, step: &mut Step<'_>) -> Result<(), Halt> {
-        self.sweeper.sweep(&mut self.core, step)?;
-
         let Some(bound) = self.watermark().closed_below(&self.rules.windows) else {
             return Ok(());
         };
@@ -50,9 +48,8 @@ impl Aggregation {
         }
         self.core.cache.forget_below(bound);
         self.closed_below = to;
-
         self.sweeper.queue_below(bound);
-        self.sweeper.sweep(&mut self.core, step)
+        Ok(())
     }
 
     /// The first row after which the window was closed, unless the task has been restored since.

@@ -8,7 +8,7 @@
 //! - Members are deleted after their window has closed, or their set is no longer in use. Nothing reads them by then. A restored task
 //!   looks for what is left.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -17,13 +17,15 @@ use plugin::window_aggregator::{Member, Sets};
 use plugin::{Pane, Trap, TrapKind};
 
 use crate::changelog::record_bytes;
-use crate::store::ScanLimit;
+use crate::store::{ScanLimit, StoreError};
 use crate::task::entries::{Entries, successor};
 use crate::task::entry_format::{Key, Stored, Table};
 use crate::task::operator::Core;
-use crate::task::setback::{Halt, Setback};
+use crate::task::setback::Setback;
 use crate::task::step::Step;
 
+/// A sweep follows each call, and deletes more members than a call can add.
+const SLICES_PER_SWEEP: usize = 3;
 /// The value of each entry.
 const PRESENT: Stored = Stored {
     time: 0,
@@ -88,68 +90,64 @@ impl Sets for CallSets<'_> {
     }
 }
 
-/// Deletes members in slices, between which a step or a commit can end.
+/// Deletes members a few slices at a time, so that neither records nor results wait for a large set to go.
 pub(super) struct Sweeper {
     /// The sets that are in use, in ascending order.
     sets: Vec<u32>,
-    /// The windows that start before this time have been queued.
-    queued_below: Timestamp,
-    /// The keys to delete. It has at most two ranges for each set and one more, because no window closes while it has any.
-    ranges: VecDeque<Range<Bytes>>,
+    /// The keys to delete: the closed windows of each set, and then all that is between the sets.
+    ranges: Vec<Range<Bytes>>,
 }
 
 impl Sweeper {
-    /// Begins with all sets but those that are in use.
     pub(super) fn new(mut sets: Vec<u32>) -> Self {
         sets.sort_unstable();
-        let starts = sets.iter().map(|set| set_key(i64::from(*set) + 1));
-        let ends = sets.iter().map(|set| set_key((*set).into()));
+        let keys = sets.iter().map(|set| set_key((*set).into()));
+        let closed = keys.clone().map(|key| range(&key, &key));
 
-        let starts = std::iter::once(set_key(0)).chain(starts);
-        let ends = ends.chain([Key::new(Table::Members).end()]);
-        Sweeper {
-            ranges: starts.zip(ends).map(|(start, end)| range(&start, &end)).collect(),
-            queued_below: Timestamp::from_millis(0),
-            sets,
-        }
+        let starts = std::iter::once(set_key(0)).chain(sets.iter().map(|set| set_key(i64::from(*set) + 1)));
+        let ends = keys.chain([Key::new(Table::Members).end()]);
+        let unused = starts.zip(ends).map(|(start, end)| range(&start, &end));
+
+        let ranges = closed.chain(unused).collect();
+        Sweeper { sets, ranges }
     }
 
     /// Queues the members of the windows that start before `bound`. These must have closed.
     pub(super) fn queue_below(&mut self, bound: Timestamp) {
-        for set in &self.sets {
-            let start = window_key(*set, self.queued_below);
-            self.ranges.push_back(range(&start, &window_key(*set, bound)));
+        for (set, range) in self.sets.iter().zip(&mut self.ranges) {
+            range.end = Bytes::copy_from_slice(&window_key(*set, bound));
         }
-        self.queued_below = bound;
     }
 
-    pub(super) fn sweep(&mut self, core: &mut Core, step: &mut Step<'_>) -> Result<(), Halt> {
-        while let Some(range) = self.ranges.front_mut() {
-            let limits = &core.options.limits;
-            let slice = ScanLimit {
-                entries: limits.firings_per_call.max(1),
-                bytes: limits.call_state_bytes() / 2,
-            };
-            let found = core.entries.scan(&range.start, &range.end, slice)?;
-            let Some((last, _)) = found.last() else {
-                self.ranges.pop_front();
-                continue;
-            };
-            if core.is_step_full(step) {
-                return Err(Halt::Yield);
-            }
+    pub(super) fn sweep(&mut self, core: &mut Core, step: &mut Step<'_>) -> Result<(), StoreError> {
+        let limits = &core.options.limits;
+        let slice = ScanLimit {
+            entries: limits.firings_per_call.max(1),
+            bytes: limits.call_state_bytes() / 2,
+        };
+        let mut slices_left = SLICES_PER_SWEEP;
 
-            core.make_room(found.iter().map(|(key, _)| record_bytes(key, None)).sum(), step);
-            for (key, _) in &found {
-                core.entries.remove(key);
-            }
-            core.entries.begin_call();
+        for range in &mut self.ranges {
+            while slices_left > 0 && range.start < range.end {
+                let found = core.entries.scan(&range.start, &range.end, slice)?;
+                let Some((last, _)) = found.last() else {
+                    range.start = range.end.clone();
+                    break;
+                };
 
-            range.start = successor(last);
-            core.calls.guest_calls += 1;
-            core.uncommitted.is_changed = true;
-            step.has_progressed = true;
+                core.make_room(found.iter().map(|(key, _)| record_bytes(key, None)).sum(), step);
+                for (key, _) in &found {
+                    core.entries.remove(key);
+                }
+                core.entries.begin_call();
+                core.uncommitted.is_changed = true;
+
+                range.start = successor(last);
+                slices_left -= 1;
+            }
         }
+
+        core.owes_deletions = slices_left == 0;
         Ok(())
     }
 }
