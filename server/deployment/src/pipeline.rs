@@ -144,7 +144,7 @@ impl DeployedPipeline {
         stages.sort_by_key(|it| {
             let stage = it.deployment.stage.as_ref()?;
             let first = stage.step_range().map(|steps| *steps.start());
-            let only_tracks_rows = stage.state.as_ref().is_some_and(|state| !state.is_written());
+            let only_tracks_rows = stage.state.as_ref().is_some_and(|state| state.tracks_rows());
             Some((first, stage.is_repartitioned(), only_tracks_rows, stage.writes_as))
         });
         DeployedPipeline { name, record, stages }
@@ -164,7 +164,11 @@ impl Stage {
         let is_written = |step: &&Step| {
             !matches!(
                 step.action,
-                Action::PrepareAggregate | Action::PrepareDedupe(_) | Action::PrepareJoin(_) | Action::PrepareRows(_)
+                Action::PrepareAggregate
+                    | Action::PrepareDedupe(_)
+                    | Action::PrepareJoin(_)
+                    | Action::PrepareRows(_)
+                    | Action::ReadJoinedRow(_)
             )
         };
         let mut indexes: Vec<u16> = self.steps().filter(is_written).map(|step| step.index).collect();

@@ -23,6 +23,7 @@ use plugin::batch::Batch;
 use plugin::error::{CallError, Rejection};
 use plugin::host::{Digest, ModuleLimits};
 use plugin::output::{Output, OutputRow};
+use plugin::schemas::OutputSchema;
 
 /// The store of a `dedupe` step.
 pub const DEDUPE_STORE: &str = "kept";
@@ -30,6 +31,8 @@ pub const DEDUPE_STORE: &str = "kept";
 pub const GROUPS_STORE: &str = "groups";
 /// The header that holds a record's own key while its id is the key.
 pub const DEDUPE_KEY_HEADER: &str = "dedupe.key";
+/// Marks a row whose unchanged columns must come from the previous row of its key.
+pub const INCOMPLETE_HEADER: &str = "debezium.incomplete";
 /// Begins the reason to reject a record for its event time, which belongs to no step.
 pub const TIME_BLAME: &str = "time: ";
 /// The same for a record that its serde or its schema cannot decode.
@@ -54,6 +57,9 @@ pub struct Stage {
     /// Whether it writes to a join that gives its records without a partner too. It then passes on those without a key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub keeps_keyless: bool,
+    /// The latest schemas of the pipeline's inputs when it was applied. The steps see other versions of those subjects through them.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub reader_schemas: Vec<OutputSchema>,
 }
 
 /// What the processor's input is.
@@ -125,6 +131,8 @@ pub enum Action {
         topic: TopicName,
         key: Template,
         field: String,
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        format: Option<RowFormat>,
     },
     /// A transform that has neither stores nor timers.
     Wasm {
@@ -148,9 +156,21 @@ pub enum Action {
     Table {
         /// Whether the window of a record is a part of its id.
         is_windowed: bool,
+        /// With one, each record first becomes its row. [`StateAction::CompleteRows`] then follows.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        format: Option<RowFormat>,
     },
     /// Added in a table before an aggregate, or with the expression `on` before a join. It notes where the row must go.
     PrepareRows(Option<Template>),
+    /// Added first on the right side of a join with a `format`. It turns each record into its row, or into a tombstone.
+    ReadJoinedRow(RowFormat),
+}
+
+/// How the records of a topic describe the rows of a table, if they are not the rows themselves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RowFormat {
+    Debezium,
 }
 
 /// The names that lead to a field of the value, from the top level down.
@@ -234,6 +254,8 @@ pub enum StateAction {
     /// An aggregate of a table, with the name and the expression of each field.
     GroupRows(Vec<(String, String)>),
     JoinRows(RowJoin),
+    /// Added after a `table` with a format, whose index it has. It gives each row the columns that its event has left out.
+    CompleteRows,
 }
 
 /// Where a step that tracks rows sends them.
@@ -303,14 +325,28 @@ impl Stage {
     }
 
     pub fn lookup_topics(&self) -> impl Iterator<Item = &TopicName> {
+        self.lookup_tables().map(|(topic, _)| topic)
+    }
+
+    pub fn lookup_tables(&self) -> impl Iterator<Item = (&TopicName, Option<RowFormat>)> {
         self.steps().filter_map(|step| match &step.action {
-            Action::Lookup { topic, .. } => Some(topic),
+            Action::Lookup { topic, format, .. } => Some((topic, *format)),
             _ => None,
         })
     }
 }
 
 impl Action {
+    /// The format of the records that it turns into rows.
+    #[must_use]
+    pub fn read_format(&self) -> Option<RowFormat> {
+        match self {
+            Action::ReadJoinedRow(format) => Some(*format),
+            Action::Table { format, .. } => *format,
+            _ => None,
+        }
+    }
+
     /// The word for the step in a file.
     #[must_use]
     pub fn kind(&self) -> &'static str {
@@ -329,7 +365,7 @@ impl Action {
             Action::Table { .. } => "table",
             Action::PrepareAggregate | Action::PrepareRows(None) => "aggregate",
             Action::PrepareDedupe(_) => "dedupe",
-            Action::PrepareJoin(_) | Action::PrepareRows(Some(_)) => "join",
+            Action::PrepareJoin(_) | Action::PrepareRows(Some(_)) | Action::ReadJoinedRow(_) => "join",
         }
     }
 }
@@ -338,7 +374,7 @@ impl StateStep {
     fn kind(&self) -> &'static str {
         match self.action {
             StateAction::Aggregate(_) | StateAction::GroupRows(_) => "aggregate",
-            StateAction::Rows(_) => "table",
+            StateAction::Rows(_) | StateAction::CompleteRows => "table",
             StateAction::Module if self.is_script => "script",
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
@@ -421,9 +457,14 @@ pub struct StageSteps {
 pub trait LookupTable: Send + Sync {
     fn get(&self, key: &[u8]) -> Option<Bytes>;
 
-    /// For a key without a value: why the topic's serde could not decode the one that it has.
+    /// For a key without a value: why the record that it has could not be read.
     fn flaw(&self, _key: &[u8]) -> Option<String> {
         None
+    }
+
+    /// Whether it holds keys that were decoded by a schema or a format. They are in the form of `pipeline::run::rows::lookup_key`.
+    fn has_decoded_keys(&self) -> bool {
+        false
     }
 }
 

@@ -17,7 +17,7 @@ impl StateAction {
     pub fn has_rows(&self) -> bool {
         matches!(
             self,
-            StateAction::Rows(_) | StateAction::GroupRows(_) | StateAction::JoinRows(_)
+            StateAction::Rows(_) | StateAction::GroupRows(_) | StateAction::JoinRows(_) | StateAction::CompleteRows
         )
     }
 }
@@ -26,7 +26,13 @@ impl StateStep {
     /// Whether the file has it as a step. The compiler adds the others.
     #[must_use]
     pub fn is_written(&self) -> bool {
-        !matches!(self.action, StateAction::Rows(_))
+        !matches!(self.action, StateAction::Rows(_) | StateAction::CompleteRows)
+    }
+
+    /// Whether it only remembers where the rows of the step before it were sent.
+    #[must_use]
+    pub fn tracks_rows(&self) -> bool {
+        matches!(self.action, StateAction::Rows(_))
     }
 }
 

@@ -15,8 +15,9 @@ pub type ValuePath = Vec<(String, bool)>;
 #[derive(Debug, Default)]
 pub struct Uses {
     pub paths: Vec<ValuePath>,
-    /// Whether they take the key for text or JSON.
+    /// Whether they take the key for text.
     pub has_key: bool,
+    pub has_key_json: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -139,7 +140,8 @@ impl Node {
         if self.takes_key_as_bytes() {
             return;
         }
-        uses.has_key |= matches!(self.operation, Operation::Variable(Variable::Key | Variable::KeyJson));
+        uses.has_key |= matches!(self.operation, Operation::Variable(Variable::Key));
+        uses.has_key_json |= matches!(self.operation, Operation::Variable(Variable::KeyJson));
         match self.value_path() {
             Some(path) => uses.paths.push(path),
             None => self.operands.iter().for_each(|it| it.add_uses(uses)),

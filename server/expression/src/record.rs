@@ -18,6 +18,8 @@ pub type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 #[derive(Debug)]
 pub struct Payload<'a> {
     bytes: Option<&'a [u8]>,
+    /// What is read as JSON. It differs from `bytes` for a key that has a schema.
+    readable: Option<&'a [u8]>,
     index: OnceCell<Index>,
 }
 
@@ -39,8 +41,18 @@ impl<'a> Payload<'a> {
     #[inline]
     #[must_use]
     pub fn new(bytes: Option<&'a [u8]>) -> Self {
-        let index = OnceCell::new();
-        Payload { bytes, index }
+        Payload::decoded(bytes, None)
+    }
+
+    /// With `json`, a key that stays as it is stored, and that `key_json` sees decoded.
+    #[inline]
+    #[must_use]
+    pub fn decoded(bytes: Option<&'a [u8]>, json: Option<&'a [u8]>) -> Self {
+        Payload {
+            bytes,
+            readable: json.or(bytes),
+            index: OnceCell::new(),
+        }
     }
 
     #[inline]
@@ -49,9 +61,16 @@ impl<'a> Payload<'a> {
         self.bytes
     }
 
+    /// The JSON of a key that has a schema, and otherwise the bytes.
+    #[inline]
+    #[must_use]
+    pub fn readable(&self) -> Option<&'a [u8]> {
+        self.readable
+    }
+
     #[inline]
     pub(crate) fn json(&self) -> Result<Option<Json<'_>>, Error> {
-        match self.bytes {
+        match self.readable {
             Some(bytes) => self.index.get_or_init(|| Index::of(bytes)).root(bytes),
             None => Ok(None),
         }

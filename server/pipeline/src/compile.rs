@@ -125,7 +125,7 @@ impl Compiler<'_> {
                 self.open.push(index, action);
                 return;
             }
-            Body::Table => return self.begin_table(index, step),
+            Body::Table(format) => return self.begin_table(index, step, *format),
             Body::Wasm(module) if !self.modules.has_state(step) => {
                 // A module may change keys, but a script cannot.
                 self.needs_repartition |= !step.is_script();
@@ -230,6 +230,9 @@ impl Compiler<'_> {
         };
         let mut right = Draft::of_topic(pipeline, &name, &join.topic, time, start);
         right.deployment.max_future_ms = max_future_ms(pipeline, join.operation.grace_ms());
+        if let Some(format) = join.format {
+            right.push(index, Action::ReadJoinedRow(format));
+        }
         right.push(index, Action::PrepareJoin(join.key.clone()));
         right.stage.keeps_keyless = join.keeps_keyless()[1];
         right
@@ -323,6 +326,7 @@ impl Draft {
                 writes_as: None,
                 stores_typed_keys: false,
                 keeps_keyless: false,
+                reader_schemas: Vec::new(),
             },
         }
     }

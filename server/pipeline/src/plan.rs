@@ -155,6 +155,11 @@ impl Findings {
                 &new.id,
             ),
             expression_change("its `key`", &old.right_key, &new.right_key),
+            change(
+                "its `format`",
+                &summary::of_row_format(old.right_format),
+                &summary::of_row_format(new.right_format),
+            ),
             expression_change("the time of its topic", old.right_time, new.right_time),
         ];
         for cause in causes.into_iter().flatten() {
@@ -306,6 +311,18 @@ impl Findings {
         for ((name, old), (_, new)) in settings(old).iter().zip(&settings(new)) {
             self.changes.extend(change(name, old, new));
         }
+
+        let known = old.first.stage.as_ref().map_or(&[][..], |stage| &stage.reader_schemas);
+        for schema in new.first.stage.iter().flat_map(|stage| &stage.reader_schemas) {
+            if !known.contains(schema) {
+                let subject = &schema.subject;
+                self.changes.push(format!(
+                    "the steps see all records of subject {subject} by schema {}",
+                    schema.id
+                ));
+            }
+        }
+
         let start = change("`start`", &old.first.from.to_string(), &new.first.from.to_string());
         self.changes
             .extend(start.map(|text| text + ", which has no effect without a replay"));

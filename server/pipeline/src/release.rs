@@ -40,7 +40,11 @@ fn of_action(action: &Action) -> Option<String> {
         Action::Filter(source) | Action::Explode { items: source, .. } => of_expression(source, ""),
         Action::Map(template)
         | Action::Key(template)
-        | Action::Lookup { key: template, .. }
+        | Action::Lookup {
+            key: template,
+            format: None,
+            ..
+        }
         | Action::PrepareDedupe(template)
         | Action::PrepareJoin(Some(template)) => of_template(template),
         Action::Set(fields) => fields.iter().find_map(|(_, template)| of_template(template)),
@@ -148,6 +152,10 @@ mod tests {
             ("set: { a.b: 1 }".to_owned(), "this form of the step `set`"),
             ("sort: { grace: 1s }".to_owned(), "step sort"),
             ("table: {}".to_owned(), "this form of the step `table`"),
+            (
+                "lookup: { topic: other, format: debezium, key: key, as: other }".to_owned(),
+                "this form of the step `lookup`",
+            ),
             (aggregate("top(1, value, value)"), "the function `top`"),
             (aggregate("max(value.items.max())"), "the function `max`"),
             (aggregate(r#"count_distinct(value, "exact")"#), "exact distinct counts"),

@@ -7,8 +7,11 @@ mod chain;
 mod dedupe;
 mod edits;
 mod join;
+mod keys;
+mod lookup;
 mod module;
 mod plain_keys;
+pub mod rows;
 mod step;
 pub(crate) mod table;
 mod template;
@@ -20,7 +23,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use deployment::Deployment;
-use deployment::stage::{Action, LookupTable, Source, Stage, StageSteps, StateAction, Step, Steps};
+use deployment::stage::{Action, LookupTable, RowFormat, Source, Stage, StageSteps, StateAction, Step, Steps};
 use expression::{Header, Payload, Record, Scope};
 use model::{Timestamp, TopicName};
 use plugin::schemas::Decoder;
@@ -32,8 +35,9 @@ use aggregate::Aggregate;
 use chain::Chain;
 use dedupe::Dedupe;
 use join::Join;
+pub use keys::decodes_keys;
 pub use plain_keys::with_plain_keys;
-use table::{Groups, Partners, Rows};
+use table::{Completion, Groups, Partners, Rows};
 
 /// Reading the file has refused the variables that a step does not have.
 pub(crate) const SCOPE: Scope = Scope {
@@ -51,7 +55,7 @@ pub trait Resources {
         limits: InstanceLimits,
     ) -> Result<Box<dyn Transform>, String>;
 
-    fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String>;
+    fn table(&mut self, topic: &TopicName, format: Option<RowFormat>) -> Result<Arc<dyn LookupTable>, String>;
 
     /// The wall clock for modules without state. Without one, they see the latest event time of their call.
     fn clock(&self) -> Option<fn() -> Timestamp> {
@@ -119,7 +123,8 @@ impl List<'_> {
         resources: &mut dyn Resources,
     ) -> Result<Option<Box<dyn Steps>>, String> {
         let keeps_bytes = self.keeps_bytes();
-        let decoder = resources.decoder(input).filter(|_| self.decodes);
+        let [decoder, key_decoder] = keys::decoders(resources.decoder(input), self.time, self.steps);
+        let decoder = decoder.filter(|_| self.decodes);
         if self.time.is_none() && self.steps.is_empty() && (keeps_bytes || decoder.is_none()) {
             return Ok(None);
         }
@@ -127,6 +132,7 @@ impl List<'_> {
         // In a repartition topic, only the key may decide.
         let keeps_partitions = stage.writes_as.is_none();
         let mut chain = Chain::new(self.time, self.steps, keeps_partitions, self.begins_in_table, resources)?;
+        chain.key_decoder = key_decoder;
         if stage.keeps_keyless {
             chain.keep_keyless();
         }
@@ -182,6 +188,7 @@ pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
             label: label("table"),
             target: *target,
         }))),
+        StateAction::CompleteRows => Some(Plugin::Transform(Box::new(Completion { label: label("table") }))),
         StateAction::GroupRows(fields) => {
             let fields = aggregate::compile(label("aggregate"), fields)?;
             Some(Plugin::Transform(Box::new(Groups::new(

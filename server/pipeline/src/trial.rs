@@ -1,23 +1,24 @@
 //! Runs a compiled pipeline in memory, with the tasks and the plugins of a node. Tests and previews use it.
 
 pub mod preview;
+mod tables;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
-use bytes::Bytes;
-use deployment::stage::{LookupTable, Stage, StageSteps};
+use deployment::stage::{LookupTable, RowFormat, Stage, StageSteps};
 use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
-use model::{PartitionIndex, Timestamp, TopicName};
+use model::{PartitionIndex, TopicName};
 use plugin::schemas::Catalog;
 use plugin::{Digest, InstanceLimits, InstanceSettings, Logs, Module, Task, Transform};
 use streams::emit::{Emit, window_headers};
 use streams::trial::TrialError;
 use streams::{DeadLetter, DeadLetterSource, Definition, PipelineTrial, Plugin};
 
+use self::tables::Tables;
 use crate::run::{self, Resources};
 
 pub use streams::pipeline_trial::{TopicRecord, TrialSettings};
@@ -30,17 +31,13 @@ pub struct Environment {
     /// The stages whose step with state has a log of its own.
     state_logs: BTreeMap<ProcessorName, Arc<Logs>>,
     schemas: Option<Arc<dyn Catalog>>,
-    tables: Arc<RwLock<BTreeMap<TopicName, Keys>>>,
+    tables: Tables,
 }
-
-type Keys = BTreeMap<Bytes, Versions>;
-/// The last record of a key in each partition. As on a node, the one with the latest timestamp counts.
-type Versions = BTreeMap<PartitionIndex, (Timestamp, Option<Bytes>)>;
 
 impl Environment {
     #[must_use]
     pub fn new(modules: Vec<Arc<dyn Module>>, logs: Arc<Logs>, schemas: Option<Arc<dyn Catalog>>) -> Self {
-        let tables = Arc::default();
+        let tables = Tables::default();
         Environment {
             modules,
             logs,
@@ -52,10 +49,7 @@ impl Environment {
 
     /// Appends a record to the topic of a lookup. Running tasks see it at once.
     pub fn put(&self, topic: &TopicName, partition: PartitionIndex, record: &TopicRecord) {
-        let Some(key) = record.key.clone() else { return };
-        let mut tables = self.tables.write().unwrap_or_else(PoisonError::into_inner);
-        let versions = tables.entry(topic.clone()).or_default().entry(key).or_default();
-        versions.insert(partition, (record.timestamp, record.value.clone()));
+        self.tables.put(topic, partition, record);
     }
 
     /// Starts the tasks of [compiled](crate::compile) stages.
@@ -187,22 +181,7 @@ impl Resources for TaskResources<'_> {
         self.has_typed_keys
     }
 
-    fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String> {
-        let (environment, topic) = (self.environment.clone(), topic.clone());
-        Ok(Arc::new(Table { environment, topic }))
-    }
-}
-
-struct Table {
-    environment: Environment,
-    topic: TopicName,
-}
-
-impl LookupTable for Table {
-    fn get(&self, key: &[u8]) -> Option<Bytes> {
-        let tables = self.environment.tables.read().unwrap_or_else(PoisonError::into_inner);
-        let versions = tables.get(&self.topic)?.get(key)?;
-        let (_, value) = versions.values().max_by_key(|(timestamp, _)| *timestamp)?;
-        value.clone()
+    fn table(&mut self, topic: &TopicName, format: Option<RowFormat>) -> Result<Arc<dyn LookupTable>, String> {
+        Ok(self.environment.tables.table(topic, format))
     }
 }

@@ -12,6 +12,8 @@ use crate::output::Header;
 
 /// It names the schema of a value that has no prefix.
 pub const SCHEMA_HEADER: &str = "__value_schema_id";
+/// The same for a key.
+pub const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
 /// A few bytes can decode to megabytes, so decoding stops after this many.
 pub const DECODED_BYTES_MAX: usize = 16 << 20;
 
@@ -41,6 +43,16 @@ pub trait Decoder: Send + Sync {
     /// The result remembers the schemas that it has looked up, so use one for many values.
     /// With `only`, it may leave out the other top-level fields.
     fn begin<'a>(&'a self, only: Option<&'a [String]>) -> Box<Decode<'a>>;
+
+    /// The decoder for the keys of the same topic.
+    fn of_keys(&self) -> Option<Arc<dyn Decoder>> {
+        None
+    }
+
+    /// One that also converts the decimals and times of Kafka Connect.
+    fn with_connect_types(&self) -> Option<Arc<dyn Decoder>> {
+        None
+    }
 }
 
 /// A version of a subject, as a module sees it.

@@ -1,21 +1,21 @@
 //! Tries the text of a pipeline on records of its topics, which it reads as the caller. It writes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::{CallContext, Client, FetchLimits, Start};
 use deployment::pipeline::StoredPipeline;
-use deployment::{Deployment, typed_keys};
+use deployment::{Deployment, ProcessorName, typed_keys};
 use model::record_batch::Record;
-use model::{ErrorCode, PartitionIndex, Timestamp, TopicName};
+use model::{ErrorCode, Monotonic, PartitionIndex, Timestamp, TopicName};
 use pipeline::compile::{Compiled, compile};
 use pipeline::file::{FILE_BYTES_MAX, Pipeline};
 use pipeline::trial::TopicRecord;
 use pipeline::trial::preview::{Preview, Sample, Sources};
 use pipeline::yaml;
 use plugin::error::lossy;
-use plugin::schemas::{Decoder, SCHEMA_HEADER};
+use plugin::schemas::{Decoder, KEY_SCHEMA_HEADER, SCHEMA_HEADER};
 use plugin::{Digest, Header};
 use registry::Registry;
 use registry::{Inquirer, NodeCatalog};
@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::coders::Coders;
 use crate::error::{Error, Refusal, blocking};
 use crate::plugins::Plugins;
-use crate::schema_use::{TopicSchemas, value_and_header};
+use crate::schema_use::{ReaderSchema, TopicSchemas, key_and_header, value_and_header};
 use crate::scripts::Scripts;
 
 pub(crate) const READ_TIME_MAX: Duration = Duration::from_secs(10);
@@ -108,6 +108,8 @@ impl Plugins {
             coders: Coders::new(self.clone()),
             caller,
             has_typed_keys,
+            stages: &compiled.stages,
+            with_decoded_keys: BTreeSet::new(),
             until: Instant::now() + READ_TIME_MAX,
             warnings: Vec::new(),
         };
@@ -124,6 +126,11 @@ impl Plugins {
             });
         }
         let others = reader.read_others(&compiled).await?;
+        let Reader {
+            with_decoded_keys,
+            warnings,
+            ..
+        } = reader;
 
         let (plugins, request) = (self.clone(), Arc::new(()));
         let waiting = Arc::downgrade(&request);
@@ -133,6 +140,7 @@ impl Plugins {
             let mut sources = Sources {
                 input,
                 others,
+                with_decoded_keys,
                 modules: Vec::new(),
                 schemas: Some(schemas),
                 now: client::clock::now(),
@@ -149,7 +157,7 @@ impl Plugins {
         };
         let mut preview = blocking(run).await??;
         drop(request);
-        preview.warnings.extend(reader.warnings);
+        preview.warnings.extend(warnings);
         Ok(preview)
     }
 }
@@ -268,6 +276,9 @@ struct Reader<'a> {
     coders: Coders,
     caller: &'a CallContext,
     has_typed_keys: bool,
+    stages: &'a [(ProcessorName, Deployment)],
+    /// The topics whose keys have a schema. The preview shows those keys as JSON.
+    with_decoded_keys: BTreeSet<TopicName>,
     until: Instant,
     warnings: Vec<String>,
 }
@@ -327,17 +338,36 @@ impl Reader<'_> {
 
     /// A preview shows values as the steps see them. Those beyond `bytes_max` stay as they are, and are not used.
     async fn decode(
-        &self,
+        &mut self,
         topic: &TopicName,
         mut records: Vec<Record>,
         bytes_max: usize,
     ) -> Result<(Vec<Record>, Option<String>), Error> {
-        let schemas = TopicSchemas::new(self.registry, self.client, self.caller, topic);
+        let schemas = self.schemas_of(topic).await;
         let learned = schemas.learn(records.iter().map(value_and_header)).await;
         learned.map_err(|reason| Error::new(Refusal::NotReady, reason))?;
-        blocking(move || {
+        let keys = schemas.keys();
+        let learned = keys
+            .learn_keys(records.iter().map(key_and_header), &mut Monotonic::default())
+            .await;
+        learned.map_err(|reason| Error::new(Refusal::NotReady, reason))?;
+
+        let decoding = blocking(move || {
             let (mut decode, mut bytes, mut flaw) = (schemas.begin(None), 0, None);
+            let mut decode_key = keys.begin(None);
+            let mut has_decoded_keys = false;
             for record in &mut records {
+                let mut key_json = Vec::new();
+                if let (Some(key), header) = key_and_header(record)
+                    && bytes <= bytes_max
+                    && decode_key(key, header, &mut key_json) == Some(Ok(()))
+                {
+                    bytes += key_json.len();
+                    has_decoded_keys = true;
+                    record.key = Some(key_json.into());
+                    record.headers.retain(|header| header.key != KEY_SCHEMA_HEADER);
+                }
+
                 let ((value, header), mut json) = (value_and_header(record), Vec::new());
                 let decoded = value
                     .filter(|_| bytes <= bytes_max)
@@ -350,12 +380,34 @@ impl Reader<'_> {
                     record.headers.retain(|it| it.key != SCHEMA_HEADER);
                 }
             }
-            (records, flaw)
-        })
-        .await
+            (records, flaw, has_decoded_keys)
+        });
+
+        let (records, flaw, has_decoded_keys) = decoding.await?;
+        if has_decoded_keys {
+            self.with_decoded_keys.insert(topic.clone());
+        }
+        Ok((records, flaw))
     }
 
-    async fn fill(&self, topic: &TopicName, extent: Extent, excerpt: &mut Excerpt) -> Result<(), Error> {
+    /// As those of the pipeline, if it were applied now.
+    async fn schemas_of(&self, topic: &TopicName) -> TopicSchemas {
+        let mut schemas = TopicSchemas::new(self.registry, self.client, self.caller, topic);
+        schemas.readers.extend(ReaderSchema::latest(self.registry, topic).await);
+
+        for (_, deployment) in self.stages {
+            let Some(stage) = &deployment.stage else { continue };
+            let reads_events =
+                deployment.input == *topic && stage.steps().any(|step| step.action.read_format().is_some());
+            let looks_up_events = stage
+                .lookup_tables()
+                .any(|(table, format)| table == topic && format.is_some());
+            schemas.converts_connect_types |= reads_events || looks_up_events;
+        }
+        schemas
+    }
+
+    async fn fill(&mut self, topic: &TopicName, extent: Extent, excerpt: &mut Excerpt) -> Result<(), Error> {
         let described = self.client.describe_topic(self.caller, topic).await?;
         let limits = FetchLimits {
             records_max: extent.records_max + 1,

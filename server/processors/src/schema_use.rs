@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use client::{CallContext, Client};
 use deployment::Deployment;
-use model::TopicName;
 use model::record_batch::Record;
+use model::{Monotonic, TopicName};
 use plugin::Header;
 use plugin::schemas::{Decode, Decoder, InputFormat, OutputSchema, SCHEMA_HEADER};
 use registry::{Registry, Wanted};
 use schemas::store::{Code, DEFAULT_CONTEXT, Deleted, Source, Store, Version, Which, topic_of};
-use schemas::{Framed, Part, Schema, SchemaKey, Style};
+use schemas::{ChangedNames, Framed, Part, Schema, SchemaKey, Style};
 use security::{Authorizer, Operation, Resource};
 
 use crate::error::{Error, Refusal, blocking};
@@ -23,16 +23,40 @@ use crate::plugins::Plugins;
 const REMEMBERED_MAX: usize = 64;
 /// How often a worker asks whether the schema of its results still exists.
 const DOUBT_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the registry is asked about binary keys that look as if they named a schema.
+const KEY_SUBJECT_INTERVAL: Duration = Duration::from_secs(5);
+/// How many of a subject's latest versions are compared to find its changed fields.
+const COMPARED_VERSIONS_MAX: usize = 256;
 
-/// The schemas that somebody may use for the values of one topic.
+/// The schemas that somebody may use for the values or the keys of one topic.
 #[derive(Clone)]
 pub(crate) struct TopicSchemas {
+    topic: TopicName,
+    part: Part,
     registry: Arc<Registry>,
     authorizer: Authorizer,
     user: CallContext,
     subject: String,
     /// Without it, a value with an unknown id may count as other bytes that look like one.
     pub(crate) requires_schema: bool,
+    /// See [`Schema::decode_connect`].
+    pub(crate) converts_connect_types: bool,
+    /// It decodes for all who may read the topic, so it uses only the schemas of the topic's own subjects.
+    pub(crate) is_shared: bool,
+    pub(crate) readers: Vec<ReaderSchema>,
+}
+
+/// The version by which a pipeline sees all records of a subject. See [`Schema::decode_version`].
+#[derive(Clone)]
+pub(crate) struct ReaderSchema {
+    subject: String,
+    schema: Arc<Schema>,
+}
+
+/// How the data of one schema is decoded.
+struct Decoding {
+    writer: Arc<Schema>,
+    reader: Option<Arc<Schema>>,
 }
 
 /// Writes JSON in the schema that a deployment has pinned.
@@ -41,18 +65,88 @@ pub(crate) struct Encoder {
     schema: Arc<Schema>,
     /// For a forwarded value.
     inputs: TopicSchemas,
+    /// The subjects of all values that a result can be made of.
+    input_subjects: Vec<String>,
     doubted: Mutex<Instant>,
 }
 
 impl TopicSchemas {
     pub(crate) fn new(registry: &Arc<Registry>, client: &Client, user: &CallContext, topic: &TopicName) -> Self {
         TopicSchemas {
+            topic: topic.clone(),
+            part: Part::Value,
             registry: registry.clone(),
             authorizer: client.authorizer().clone(),
             user: user.clone(),
             subject: Part::Value.subject(topic.as_str()),
             requires_schema: false,
+            converts_connect_types: false,
+            is_shared: false,
+            readers: Vec::new(),
         }
+    }
+
+    /// Binary keys can look as if they named a schema, so it decodes keys only if the topic has a subject for them.
+    pub(crate) fn keys(&self) -> TopicSchemas {
+        TopicSchemas {
+            part: Part::Key,
+            subject: Part::Key.subject(self.topic.as_str()),
+            requires_schema: false,
+            readers: Vec::new(),
+            ..self.clone()
+        }
+    }
+
+    /// Like [`TopicSchemas::learn`], for [keys](TopicSchemas::keys). `asks_at` is when to ask again for a subject that did not exist.
+    pub(crate) async fn learn_keys<'a>(
+        &self,
+        keys: impl Iterator<Item = (Option<&'a [u8]>, Option<&'a [u8]>)>,
+        asks_at: &mut Monotonic,
+    ) -> Result<(), String> {
+        let named =
+            Vec::from_iter(keys.filter(|(key, header)| key.is_some_and(|key| framed_key(key, *header).is_some())));
+        let now = client::clock::monotonic();
+        if !named.is_empty() && !self.has_subject() && now >= *asks_at {
+            self.load_subject().await?;
+            *asks_at = now.plus(KEY_SUBJECT_INTERVAL);
+        }
+
+        if self.has_subject() {
+            self.learn(named.into_iter()).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn load_subject(&self) -> Result<(), String> {
+        load(&self.registry, &[Wanted::Subject(self.subject.clone())]).await
+    }
+
+    fn has_subject(&self) -> bool {
+        self.registry.store().versions(&self.subject, Deleted::Included).is_ok()
+    }
+
+    fn decoding(&self, key: SchemaKey) -> Option<Result<Decoding, String>> {
+        if self.part == Part::Key && !self.has_subject() {
+            return None;
+        }
+        let writer = match self.find(key)? {
+            Ok(writer) => writer,
+            Err(reason) => return Some(Err(reason)),
+        };
+
+        let is_of_subject = |reader: &&ReaderSchema| {
+            let store = self.registry.store();
+            store
+                .holders(key, &self.subject)
+                .any(|version| *version.subject == reader.subject)
+        };
+        let reader = self
+            .readers
+            .iter()
+            .find(is_of_subject)
+            .map(|reader| reader.schema.clone());
+        let reader = reader.filter(|reader| !Arc::ptr_eq(reader, &writer) && reader.completes(&writer));
+        Some(Ok(Decoding { writer, reader }))
     }
 
     /// Waits until the registry has every schema that these values name, each with its header.
@@ -96,6 +190,9 @@ impl TopicSchemas {
 
     fn permitted<'a>(&self, store: &'a Store, key: SchemaKey) -> Option<&'a Version> {
         let may_see = |subject: &str| {
+            if self.is_shared {
+                return topic_of(subject) == self.topic.as_str();
+            }
             self.authorizer
                 .allows(&self.user, Operation::Describe, Resource::Topic(topic_of(subject)))
         };
@@ -114,11 +211,15 @@ impl TopicSchemas {
                     matches!(key, SchemaKey::Id(id) if (1..=store.highest_id(DEFAULT_CONTEXT)).contains(&id));
                 let is_expected =
                     self.requires_schema || was_given || store.versions(&self.subject, Deleted::Included).is_ok();
-                return is_expected.then(|| Err(format!("the value names {key}, which is not registered")));
+                return is_expected
+                    .then(|| Err(format!("the {} names {key}, which is not registered", self.part.name())));
             }
             self.permitted(&store, key).map(|it| store.source(it))
         };
         let denied = || {
+            if self.is_shared {
+                return format!("no subject of topic {} has {key}", self.topic);
+            }
             format!(
                 "{} lacks the right Describe on the topic of a subject that has {key}",
                 self.user.principal
@@ -136,47 +237,90 @@ impl Decoder for TopicSchemas {
     fn begin<'a>(&'a self, only: Option<&'a [String]>) -> Box<Decode<'a>> {
         let mut known = BTreeMap::new();
         Box::new(move |value, header, json| {
-            let data = Framed::of(value, header)?;
+            let data = match self.part {
+                Part::Key => framed_key(value, header)?,
+                Part::Value => Framed::of(value, header)?,
+            };
             if known.len() > REMEMBERED_MAX {
                 known.clear();
             }
-            let misfit = |error| format!("the value does not fit {}: {error}", data.key);
-            Some(
-                match known.entry(data.key).or_insert_with(|| self.find(data.key)).as_ref()? {
-                    Ok(schema) => schema.decode(&data, Style::Plain, only, json).map_err(misfit),
-                    Err(reason) => Err(reason.clone()),
-                },
-            )
+
+            let decoded = match known
+                .entry(data.key)
+                .or_insert_with(|| self.decoding(data.key))
+                .as_ref()?
+            {
+                Err(reason) => return Some(Err(reason.clone())),
+                Ok(Decoding { writer, .. }) if self.converts_connect_types => writer.decode_connect(&data, json),
+                Ok(Decoding {
+                    writer,
+                    reader: Some(reader),
+                }) => reader.decode_version(writer, &data, json),
+                Ok(Decoding { writer, reader: None }) => writer.decode(&data, Style::Plain, only, json),
+            };
+            Some(decoded.map_err(|error| format!("the {} does not fit {}: {error}", self.part.name(), data.key)))
         })
+    }
+
+    fn of_keys(&self) -> Option<Arc<dyn Decoder>> {
+        Some(Arc::new(self.keys()))
+    }
+
+    fn with_connect_types(&self) -> Option<Arc<dyn Decoder>> {
+        Some(Arc::new(TopicSchemas {
+            converts_connect_types: true,
+            ..self.clone()
+        }))
+    }
+}
+
+impl ReaderSchema {
+    /// `None` if the topic's values have no subject, or the registry cannot be read.
+    pub(crate) async fn latest(registry: &Registry, topic: &TopicName) -> Option<Self> {
+        let subject = Part::Value.subject(topic.as_str());
+        let source = {
+            let store = registry
+                .load(&[Wanted::Version(subject.clone(), Which::Latest)])
+                .await
+                .ok()?;
+            store.source(store.version(&subject, Which::Latest, Deleted::Hidden).ok()?)
+        };
+
+        let schema = parsed(source).await.ok()?;
+        Some(ReaderSchema { subject, schema })
+    }
+
+    /// Leaves out a schema that was deleted for good. The records then keep their own fields.
+    ///
+    /// # Errors
+    /// If the registry cannot be read.
+    pub(crate) async fn load_all(registry: &Registry, pinned: &[OutputSchema]) -> Result<Vec<Self>, String> {
+        let mut readers = Vec::new();
+        for pinned in pinned {
+            if let Some(schema) = load_pinned(registry, pinned).await? {
+                let subject = pinned.subject.clone();
+                readers.push(ReaderSchema { subject, schema });
+            }
+        }
+        Ok(readers)
     }
 }
 
 impl Encoder {
     /// # Errors
     /// If the registry cannot be read, or no longer has the schema.
-    pub(crate) async fn new(pinned: &OutputSchema, inputs: TopicSchemas) -> Result<Self, String> {
-        let (OutputSchema { subject, id }, registry) = (pinned, &inputs.registry);
-        let find = |store: &Store| {
-            let mut versions = store.holders(SchemaKey::Id(*id), subject);
-            versions.find(|it| *it.subject == **subject).map(|it| store.source(it))
-        };
-        let known = registry.known().and_then(|it| find(&it));
-        let source = match known {
-            Some(source) => Some(source),
-            None => {
-                let wanted = [
-                    Wanted::Schema(SchemaKey::Id(*id), subject.clone()),
-                    Wanted::Subject(subject.clone()),
-                ];
-                find(&*registry.load(&wanted).await.map_err(|error| error.to_string())?)
-            }
-        };
-        let source = source.ok_or_else(|| gone(pinned))?;
-        let schema = parsed(source).await.map_err(|error| error.to_string())?;
+    pub(crate) async fn new(
+        pinned: &OutputSchema,
+        inputs: TopicSchemas,
+        input_subjects: Vec<String>,
+    ) -> Result<Self, String> {
+        let schema = load_pinned(&inputs.registry, pinned).await?;
+        let schema = schema.ok_or_else(|| gone(pinned))?;
         Ok(Encoder {
             pinned: pinned.clone(),
             schema,
             inputs,
+            input_subjects,
             doubted: Mutex::new(Instant::now()),
         })
     }
@@ -202,9 +346,40 @@ impl Encoder {
             .ok_or_else(|| gone(&self.pinned))
     }
 
+    /// The fields that the versions of the inputs differ in. A result may have them, although the pinned schema does not.
+    ///
+    /// # Errors
+    /// If the registry cannot be read.
+    pub(crate) async fn changed_names(&self) -> Result<ChangedNames, String> {
+        let registry = &self.inputs.registry;
+        let wanted = Vec::from_iter(self.input_subjects.iter().cloned().map(Wanted::Subject));
+        load(registry, &wanted).await?;
+
+        let sources_of = |subject: &String| {
+            let store = registry.store();
+            let versions = store.versions(subject, Deleted::Included).unwrap_or_default();
+            let latest = versions.into_iter().rev().take(COMPARED_VERSIONS_MAX);
+            Vec::from_iter(latest.map(|version| store.source(version)))
+        };
+        let subjects = Vec::from_iter(self.input_subjects.iter().map(sources_of));
+
+        let comparing = blocking(move || {
+            let mut changed = ChangedNames::default();
+            for sources in subjects {
+                let versions = Vec::from_iter(sources.iter().filter_map(|source| source.schema().ok()));
+                changed.add(&Vec::from_iter(versions.iter().map(|version| &**version)));
+            }
+            changed
+        });
+        comparing.await.map_err(|error| error.to_string())
+    }
+
     /// The result encodes one value after another, and leaves one that it refuses as it is. A forwarded value keeps its bytes if the
-    /// subject has its schema.
-    pub(crate) fn begin(&self) -> impl FnMut(&mut Option<Bytes>, &mut Vec<Header>) -> Result<(), String> {
+    /// subject has its schema. With `changed`, it leaves out those of these fields that the schema lacks.
+    pub(crate) fn begin(
+        &self,
+        changed: Option<&ChangedNames>,
+    ) -> impl FnMut(&mut Option<Bytes>, &mut Vec<Header>) -> Result<(), String> {
         let (OutputSchema { subject, id }, mut writers) = (&self.pinned, BTreeMap::new());
         move |value, headers| {
             let Some(bytes) = value.as_deref() else { return Ok(()) };
@@ -235,14 +410,19 @@ impl Encoder {
             let misfit = |cause: &dyn std::fmt::Display| {
                 format!("the result does not fit schema {id} of subject {subject}: {cause}")
             };
-            let encoded = match writer.transpose()?.zip(data) {
-                Some((writer, data)) => self.schema.convert(*id, &writer, &data),
-                None => self.schema.encode(
-                    *id,
-                    std::str::from_utf8(bytes).map_err(|_| misfit(&"it is not JSON"))?,
-                    None,
-                    Style::Plain,
-                ),
+            let text = || std::str::from_utf8(bytes).map_err(|_| misfit(&"it is not JSON"));
+            let encoded = match (writer.transpose()?.zip(data), changed) {
+                (Some((writer, data)), None) => self.schema.convert(*id, &writer, &data),
+                (Some((writer, data)), Some(changed)) => {
+                    let mut json = Vec::new();
+                    let decoded = writer.decode(&data, Style::Plain, None, &mut json);
+                    decoded.and_then(|()| {
+                        self.schema
+                            .encode_without(*id, &String::from_utf8_lossy(&json), changed)
+                    })
+                }
+                (None, None) => self.schema.encode(*id, text()?, None, Style::Plain),
+                (None, Some(changed)) => self.schema.encode_without(*id, text()?, changed),
             };
             *value = Some(encoded.map_err(|error| misfit(&error))?.into());
             headers.retain(|it| it.name != SCHEMA_HEADER);
@@ -281,6 +461,47 @@ impl Plugins {
     }
 }
 
+/// `None` if the subject no longer has the schema.
+async fn load_pinned(registry: &Registry, pinned: &OutputSchema) -> Result<Option<Arc<Schema>>, String> {
+    let OutputSchema { subject, id } = pinned;
+    let find = |store: &Store| {
+        let mut versions = store.holders(SchemaKey::Id(*id), subject);
+        versions
+            .find(|version| *version.subject == **subject)
+            .map(|version| store.source(version))
+    };
+
+    let mut source = registry.known().and_then(|store| find(&store));
+    if source.is_none() {
+        let wanted = [
+            Wanted::Schema(SchemaKey::Id(*id), subject.clone()),
+            Wanted::Subject(subject.clone()),
+        ];
+        source = find(&*registry.load(&wanted).await.map_err(|error| error.to_string())?);
+    }
+
+    let Some(source) = source else { return Ok(None) };
+    parsed(source).await.map(Some).map_err(|error| error.to_string())
+}
+
+async fn load(registry: &Registry, wanted: &[Wanted]) -> Result<(), String> {
+    match registry.load(wanted).await {
+        // A worker without a registry knows no schemas.
+        Err(error) if error.code != Code::NotPermitted => Err(error.to_string()),
+        _ => Ok(()),
+    }
+}
+
+/// A small 64-bit number looks like the id 0, which no schema has.
+fn framed_key<'a>(key: &'a [u8], header: Option<&'a [u8]>) -> Option<Framed<'a>> {
+    Framed::of(key, header).filter(|data| data.key != SchemaKey::Id(0))
+}
+
+pub(crate) fn key_and_header(record: &Record) -> (Option<&[u8]>, Option<&[u8]>) {
+    let header = record.headers.iter().rfind(|header| header.key == Part::Key.header());
+    (record.key.as_deref(), header.and_then(|header| header.value.as_deref()))
+}
+
 fn gone(OutputSchema { subject, id }: &OutputSchema) -> String {
     format!("subject {subject} no longer has schema {id}; deploy again to use its latest schema")
 }
@@ -306,7 +527,5 @@ pub(crate) fn refusal(field: &'static str, error: &schemas::store::Error) -> Err
 
 #[inline]
 pub(crate) fn may_name_schema<'a>(key: Option<&[u8]>, mut header_names: impl Iterator<Item = &'a [u8]>) -> bool {
-    // A small 64-bit number looks like the id 0, which no schema has.
-    let has_prefix = |key| Framed::of(key, None).is_some_and(|it| it.key != SchemaKey::Id(0));
-    key.is_some_and(|key| has_prefix(key) || header_names.any(|it| it == Part::Key.header()))
+    key.is_some_and(|key| framed_key(key, None).is_some() || header_names.any(|it| it == Part::Key.header()))
 }

@@ -68,8 +68,15 @@ impl Plugins {
         let schemas_of = |topic| TopicSchemas::new(&self.registry, &self.client, caller, topic);
         let (mut inputs, mut encoder) = (Vec::from_iter(deployment.inputs().map(schemas_of)), None);
         if let Some(pinned) = &deployment.output_schema {
-            let made = Encoder::new(pinned, inputs[0].clone()).await;
-            encoder = Some(made.map_err(|reason| Error::field("output_subject", reason))?);
+            let subjects = deployment
+                .inputs()
+                .map(|topic| schemas::Part::Value.subject(topic.as_str()));
+            let refusal = |reason| Error::field("output_subject", reason);
+            let made = Encoder::new(pinned, inputs[0].clone(), subjects.collect())
+                .await
+                .map_err(refusal)?;
+            let changed = made.changed_names().await.map_err(refusal)?;
+            encoder = Some((made, changed));
         }
         let (plugins, settings) = (self.clone(), self.trial_settings(&name, &deployment, caller.clone()));
         let work = move || {
@@ -101,7 +108,7 @@ fn run(
     deployment: &Deployment,
     module: Option<&dyn Module>,
     rows: &[Batch],
-    encoder: Option<&Encoder>,
+    encoder: Option<&(Encoder, schemas::ChangedNames)>,
 ) -> Result<TrialReport, DeploymentError> {
     let (mut options, logs) = (check::options(deployment)?, settings.logs.clone());
     options.partition = rows.first().map_or(PartitionIndex::new(0), Batch::partition);
@@ -113,9 +120,12 @@ fn run(
     trial.give_up_when(move || started.elapsed() > TIME_MAX);
     let ran = trial.push_merged(&Vec::from_iter(rows)).and_then(|()| trial.flush());
     let (mut output, mut misfits) = (trial.take(), Vec::new());
-    if let Some(mut encode) = encoder.map(Encoder::begin) {
+    if let Some((encoder, changed)) = encoder {
+        let mut encode = encoder.begin(None);
+        let mut encode_again = encoder.begin(Some(changed));
         output.results.retain(|it| {
-            let verdict = (it.output == 0).then(|| encode(&mut it.value.clone(), &mut it.headers.clone()));
+            let (value, headers) = (&mut it.value.clone(), &mut it.headers.clone());
+            let verdict = (it.output == 0).then(|| encode(value, headers).or_else(|_| encode_again(value, headers)));
             let Some(Err(reason)) = verdict else { return true };
             misfits.push(TrialRecord {
                 reason: Some(reason),

@@ -3,9 +3,11 @@
 //! docs/decisions/0037 says why no library holds them. Apache Avro for Java is the reference for texts and for compatibility.
 
 mod compatibility;
+mod connect;
 mod decoding;
 mod encoding;
-mod logical;
+mod evolution;
+pub(crate) mod logical;
 mod parsing;
 mod printing;
 mod resolution;
@@ -136,6 +138,18 @@ impl Avro {
         }
     }
 
+    /// The type of a union's value in the plain form, and the value without its tag.
+    fn chosen_branch<'a>(&self, branches: &[usize], value: &'a mut Tree) -> Option<(usize, &'a mut Tree)> {
+        if let Some(at) = self.sole_branch(branches) {
+            return Some((at, value));
+        }
+
+        let Tree::Object(members) = value else { return None };
+        let [(tag, inner)] = &mut members[..] else { return None };
+        let at = branches.iter().find(|at| self.types[**at].tag() == tag)?;
+        Some((*at, inner))
+    }
+
     fn describe(&self, at: usize) -> String {
         match &self.types[at].kind {
             Kind::Union(branches) => Vec::from_iter(branches.iter().map(|it| self.types[*it].tag())).join(" or "),
@@ -187,10 +201,14 @@ impl Avro {
 
     fn plain_default(&self, field: &Field) -> Option<String> {
         const DEFAULT_BYTES_MAX: usize = 1024;
+        self.default_json(field).filter(|json| json.len() <= DEFAULT_BYTES_MAX)
+    }
+
+    fn default_json(&self, field: &Field) -> Option<String> {
         let (bytes, mut json) = (self.encode_default(field).ok()?, Vec::new());
         self.decode_type(field.type_at, &bytes, Style::Plain, None, Some(&mut json))
             .ok()?;
-        String::from_utf8(json).ok().filter(|it| it.len() <= DEFAULT_BYTES_MAX)
+        String::from_utf8(json).ok()
     }
 }
 

@@ -78,6 +78,10 @@ impl JsonSchema {
         tree.to_string()
     }
 
+    pub(crate) fn tree(&self) -> &Tree {
+        &self.tree
+    }
+
     pub(crate) fn title(&self) -> Option<String> {
         self.tree.get("title")?.text().map(str::to_owned)
     }

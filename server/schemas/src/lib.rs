@@ -1,11 +1,13 @@
 //! Avro, Protobuf and JSON Schema, and the decisions of the schema registry.
 //!
 //! A [`Schema`] prints its text, compares itself with another, and converts values to and from JSON. [`store`] holds the subjects and
-//! decides which records a request adds to `_schemas`. The crate is deterministic, and never fetches a reference.
+//! decides which records a request adds to `_schemas`. [`debezium`] reads change events. The crate is deterministic, and never fetches a reference.
 
 mod avro;
 mod comparison;
+pub mod debezium;
 mod decimal;
+mod evolution;
 mod framing;
 mod json_schema;
 pub mod limits;
@@ -17,6 +19,7 @@ mod tree;
 mod value;
 
 pub use comparison::{Difference, Directions, Findings};
+pub use evolution::ChangedNames;
 pub use framing::{Framed, Guid, Part, SchemaKey};
 pub use outline::Outline;
 pub use schema::{Format, Import, InvalidSchema, Schema};

@@ -5,6 +5,7 @@ mod compatibility;
 mod decoding;
 mod descriptors;
 mod encoding;
+mod evolution;
 mod field;
 mod options;
 mod printing;

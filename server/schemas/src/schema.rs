@@ -32,9 +32,9 @@ pub struct Import<'a> {
 #[error("{0}")]
 pub struct InvalidSchema(pub(crate) String);
 
-pub struct Schema(Parsed);
+pub struct Schema(pub(crate) Parsed);
 
-enum Parsed {
+pub(crate) enum Parsed {
     Avro(Avro),
     Protobuf(Box<Protobuf>),
     Json(Box<JsonSchema>),
@@ -221,6 +221,28 @@ impl Schema {
         };
         let resolved = Tree::parse(&json).map_err(refuse).and_then(|it| own.resolve(other, it));
         self.encode(id, &resolved.map_err(|it| *it)?.to_string(), None, Style::Plain)
+    }
+
+    /// Like [`Schema::decode`] in the plain form. The decimals and times that only Kafka Connect's attributes of an Avro schema name
+    /// become numbers and text too.
+    ///
+    /// # Errors
+    /// If the bytes do not fit the schema.
+    pub fn decode_connect(&self, data: &Framed<'_>, out: &mut Vec<u8>) -> Result<(), ValueError> {
+        let Parsed::Avro(avro) = &self.0 else {
+            return self.decode(data, Style::Plain, None, out);
+        };
+
+        let mut value = self.decode_tree(data)?;
+        avro.convert_connect_types(&mut value).map_err(|error| *error)?;
+        out.extend(value.to_string().bytes());
+        Ok(())
+    }
+
+    pub(crate) fn decode_tree(&self, data: &Framed<'_>) -> Result<Tree, ValueError> {
+        let mut json = Vec::new();
+        self.decode(data, Style::Plain, None, &mut json)?;
+        Tree::parse(&String::from_utf8_lossy(&json)).map_err(|error| *refuse(error))
     }
 
     /// The full name of the value's Protobuf message.

@@ -342,7 +342,7 @@ def a_plan_refuses_or_warns_of_a_field_that_the_latest_schema_lacks():
 
 
 @case
-def a_plan_refuses_a_computed_key_for_keys_with_a_schema():
+def a_plan_refuses_to_take_the_bytes_of_a_key_with_a_schema_for_text():
     (name, _), (table, _) = topic_with(RIDE_SCHEMAS["AVRO"]), topic_with(RIDE_SCHEMAS["AVRO"], **{"cleanup.policy": "compact"})
     for keyed in (name, table):
         register(f"{keyed}-key", '"string"')
@@ -350,9 +350,9 @@ def a_plan_refuses_a_computed_key_for_keys_with_a_schema():
     def plan(*steps):
         return call("PUT", f"/api/v1/pipelines/{unique()}?dry_run=true", pipeline(name, *steps))
 
-    computed = plan({"lookup": {"topic": table, "key": "value.zone", "as": "found"}})
-    assert f"{table}-key" in computed.problem(422, "invalid_pipeline")["errors"][0]["message"]
-    equal(plan({"lookup": {"topic": table, "key": "key", "as": "found"}}).json["warnings"], [])
+    for key in ("value.zone", "key"):
+        equal(plan({"lookup": {"topic": table, "key": key, "as": "found"}}).json["warnings"], [])
+    equal(plan({"filter": "key_json == 'a'"}).json["warnings"], [])
     assert f"{name}-key" in plan({"filter": "key == 'a'"}).problem(422, "invalid_pipeline")["errors"][0]["message"]
     join = {"join": {"topic": table, "key": "key", "as": "found"}}
     equal(["have a schema" in it.text for it in (plan(join), plan({"key": "value.zone"}, join))], [False, True])
@@ -362,22 +362,92 @@ def a_plan_refuses_a_computed_key_for_keys_with_a_schema():
 
 @case
 def a_pipeline_that_takes_keys_for_text_halts_when_they_get_a_schema():
-    source, table = topic(), topic(**{"cleanup.policy": "compact"})
-    lookup = {"lookup": {"topic": table, "key": "value.zone", "as": "row"}}
-    for keyed, step in [(table, lookup), (source, {"filter": "key == 'a'"})]:
-        with applied(source, step) as (name, output):
-            path, key = f"/api/v1/pipelines/{name}", framed(register(f"{keyed}-key", '"string"')["id"], avro("a"))
-            write(keyed, [{"key": encoded(key), "value": encoded(b'{"zone":"a"}')}], AS_BYTES)
+    source = topic()
+    with applied(source, {"filter": "key == 'a'"}) as (name, output):
+        path, key = f"/api/v1/pipelines/{name}", framed(register(f"{source}-key", '"string"')["id"], avro("a"))
+        write(source, [{"key": encoded(key), "value": encoded(b'{"zone":"a"}')}], AS_BYTES)
+        server.wait_for(lambda: f"{source}-key" in str(call("GET", f"{path}/status", ok=200).json["faults"]), "the fault")
 
-            def has_fault(path=path, keyed=keyed):
-                write(source, [{"key": "b", "value": {"zone": "b"}}])
-                return f"{keyed}-key" in str(call("GET", f"{path}/status", ok=200).json["faults"])
+        call("PUT", path, {"from": source, "steps": [{"filter": "key_json == 'a'"}], "to": output}, ok=200)
+        settled(name)
+        equal([(row["key"], row["value"]) for row in read(output, AS_BYTES)["records"]], [(encoded(key), encoded(b'{"zone":"a"}'))])
 
-            server.wait_for(has_fault, "the pipeline reports the schema")
-            if keyed == source:
-                call("PUT", path, {"from": source, "steps": [{"filter": "value.zone == 'a'"}], "to": output}, ok=200)
-                settled(name)
-                equal(stored(output), [encoded(b'{"zone":"a"}')])
+
+def values_of(name, query=""):
+    return [row["value"] for row in read(name, query)["records"]]
+
+
+@case
+def a_table_with_avro_keys_is_looked_up_and_joined():
+    table, source = topic(**{"cleanup.policy": "compact"}), topic()
+    # The same key in two versions of its schema is one row.
+    for fields, city in [({"id": "int"}, b'"Ulm"'), ({"id": "long"}, b'"Bonn"')]:
+        key = framed(register(f"{table}-key", record("Key", **fields))["id"], avro(7))
+        write(table, [{"key": encoded(key), "value": encoded(city), "timestamp": 0}], AS_BYTES)
+    own_key = framed(register(f"{source}-key", record("Other", customer="int"))["id"], avro(7))
+    write(source, [{"key": encoded(own_key), "value": encoded(b'{"customer":7}')}], AS_BYTES)
+
+    lookups = [[{"lookup": {"topic": table, "key": key, "as": "city"}}] for key in ("value.customer", {"id": "value.customer"}, "key")]
+    join = [{"key": "key_json.customer"}, {"join": {"topic": table, "key": "key_json.id", "as": "city"}}]
+    for steps in [*lookups, join]:
+        expected = {"customer": 7, "city": "Bonn"}
+        with applied(source, *steps) as (_, output):
+            equal(values_of(output), [expected], steps)
+        equal(shown(preview(json.dumps(pipeline(source, *steps)))["steps"][-1]["records"])[0][1], expected, steps)
+
+
+@case
+def older_and_newer_records_are_read_by_the_schema_of_the_last_apply():
+    source, first = topic_with(record(amount="int"))
+    renamed = record(total="int", unit=("string", "EUR"))
+    renamed["fields"][0]["aliases"] = ["amount"]
+    second = register(f"{source}-value", renamed)["id"]
+    write_bytes(source, framed(first, avro(1)), framed(second, avro(2, "USD")))
+
+    step = {"map": "[value.total, value.unit]"}
+    with applied(source, step) as (name, output):
+        again = record(sum="int")
+        again["fields"][0]["aliases"] = ["total"]
+        write_bytes(source, framed(register(f"{source}-value", again)["id"], avro(3)))
+        settled(name)
+        equal(values_of(output), [[1, "EUR"], [2, "USD"], [3, "EUR"]])
+
+
+@case
+def a_new_field_of_the_input_is_left_out_of_results_whose_schema_lacks_it():
+    for step, amounts in [({"set": {"amount": "value.amount * 2"}}, [2, 4]), ({"filter": "value.amount > 0"}, [1, 2])]:
+        (source, first), subject = topic_with(record(amount="int")), unique()
+        register(subject, record("Result", amount="int"))
+        write_bytes(source, framed(first, avro(1)))
+
+        with applied(source, step, output_subject=subject) as (name, output):
+            second = register(f"{source}-value", record(amount="int", unit=("string", "EUR")))["id"]
+            write_bytes(source, framed(second, avro(2, "USD")))
+            settled(name)
+            equal(values_of(output, "?value_format=schema"), [{"amount": amount} for amount in amounts], step)
+
+
+@case
+def change_events_in_avro_become_rows_in_a_table_a_lookup_and_a_join():
+    day = {"type": "int", "connect.name": "io.debezium.time.Date"}
+    envelope = record("Envelope", after=["null", record("Value", day=day, bio="string")], op="string")
+    table, value_id = topic_with(envelope, **{"cleanup.policy": "compact"})
+    key = encoded(framed(register(f"{table}-key", record("Key", id="int"))["id"], avro(7)))
+    events = [avro(1, 0, "long", "r"), avro(1, 1, "__debezium_unavailable_value", "u")]
+    write(table, [{"key": key, "value": encoded(framed(value_id, event)), "timestamp": 0} for event in events], AS_BYTES)
+    source = topic()
+    write(source, [{"key": "7", "value": {}}])
+
+    other, only_row = {"topic": table, "format": "debezium", "as": "row"}, {"map": "value.row"}
+    for start, *steps in [
+        (table, {"table": {"format": "debezium"}}),
+        (source, {"lookup": {**other, "key": "key"}}, only_row),
+        (source, {"join": other}, only_row),
+    ]:
+        expected = ("7", {"day": "1970-01-02", "bio": "long"})
+        with applied(start, *steps) as (_, output):
+            equal([(row["key"], row["value"]) for row in read(output)["records"]][-1], expected, steps)
+        equal(shown(preview(json.dumps(pipeline(start, *steps)))["steps"][-1]["records"])[-1], expected, steps)
 
 
 @case

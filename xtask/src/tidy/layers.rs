@@ -59,8 +59,11 @@ const LAYERS: &[Layer] = &[
     deterministic("coordinator", &["model", "protocol", "metadata"]),
     deterministic("expression", &["model"]),
     deterministic("streams", &["model", "plugin", "deployment"]),
-    deterministic("pipeline", &["model", "plugin", "deployment", "expression", "streams"]),
     deterministic("schemas", &[]),
+    deterministic(
+        "pipeline",
+        &["model", "plugin", "deployment", "expression", "schemas", "streams"],
+    ),
     deterministic("ingest", &["model", "config", "expression", "schemas"]),
     shell("api", &["model", "plugin", "deployment", "schemas"]),
     shell("memory", &[]),

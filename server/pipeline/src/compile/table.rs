@@ -1,7 +1,7 @@
 //! Compiles the steps of a table. [`deployment::table`] draws the stages.
 
 use deployment::operation::{JoinKind, JoinSpec, Operation, WindowSpec};
-use deployment::stage::{Action, Order, RowJoin, RowTarget, StateAction, Template};
+use deployment::stage::{Action, Order, RowFormat, RowJoin, RowTarget, StateAction, Template};
 
 use super::{Compiler, State};
 use crate::file::chain::{Aggregator, Body, Step};
@@ -16,7 +16,7 @@ pub(super) struct Segment {
 }
 
 impl Compiler<'_> {
-    pub(super) fn begin_table(&mut self, index: u16, step: &Step) {
+    pub(super) fn begin_table(&mut self, index: u16, step: &Step, format: Option<RowFormat>) {
         // Only the steps since the last one with state, or since the input, can have brought records of one key to several tasks.
         let mut earlier = self.pipeline.steps[..usize::from(index)].iter().rev();
         let origin = earlier.find(|step| match &step.body {
@@ -24,7 +24,7 @@ impl Compiler<'_> {
             Body::Wasm(_) => !step.is_script(),
             _ => true,
         });
-        let (is_windowed, order) = match origin.map(|step| &step.body) {
+        let (is_windowed, mut order) = match origin.map(|step| &step.body) {
             Some(Body::Aggregate { operation, .. }) => {
                 (operation.window != Some(WindowSpec::Global {}), Order::Arrival)
             }
@@ -32,7 +32,18 @@ impl Compiler<'_> {
             _ => (false, Order::Strict),
         };
 
-        self.open.push(index, Action::Table { is_windowed });
+        self.open.push(index, Action::Table { is_windowed, format });
+        if format.is_some() {
+            let state = State::new(StateAction::CompleteRows, Operation::default());
+            self.add_state(
+                index,
+                &format!("{}.read", step.state_name()),
+                false,
+                State { order, ..state },
+            );
+            order = Order::Arrival;
+        }
+
         self.table = Some(Segment {
             name: step.state_name().to_owned(),
             order,

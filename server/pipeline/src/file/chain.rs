@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use deployment::operation::{JoinKind, JoinSpec, Operation};
-use deployment::stage::{Action, Template};
+use deployment::stage::{Action, RowFormat, Template};
 use expression::{Aggregation, Expression};
 use model::TopicName;
 use plugin::ModuleLimits;
@@ -59,7 +59,7 @@ pub(crate) enum Body {
         aggregator: Aggregator,
     },
     Join(Join),
-    Table,
+    Table(Option<RowFormat>),
 }
 
 #[derive(Clone, Debug)]
@@ -74,6 +74,7 @@ pub(crate) struct Join {
     pub(crate) topic: TopicName,
     /// In a table: the key of the row's partner.
     pub(crate) on: Option<Template>,
+    pub(crate) format: Option<RowFormat>,
     pub(crate) key: Option<Template>,
     /// The author says that `key` is the same in all records with one key of their own.
     pub(crate) has_stable_key: bool,
@@ -144,6 +145,11 @@ impl Step {
 }
 
 impl Join {
+    /// Whether the right side has other keys than its stored ones.
+    pub(crate) fn computes_key(&self) -> bool {
+        self.format.is_some() || self.key.as_ref().is_some_and(|key| !key.is_key())
+    }
+
     /// For the left and the right side: whether a record without a key gives a result. The row of a table needs its key.
     pub(crate) fn keeps_keyless(&self) -> [bool; 2] {
         match self.operation.join {

@@ -32,26 +32,37 @@ impl FieldUse {
 #[derive(Debug)]
 pub struct KeyUse {
     pub topic: TopicName,
-    /// It compares them with computed keys, and would never find one.
-    is_matched: bool,
+    kind: KeyUseKind,
     at: Position,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum KeyUseKind {
+    Text,
+    /// The fields of an aggregate read `key_json`.
+    Aggregated,
+    /// A join compares the keys of one side with computed ones, and would never find one.
+    JoinedLeft,
+    JoinedRight,
 }
 
 impl KeyUse {
     /// For keys that have the schemas of this subject.
     #[must_use]
     pub fn error(&self, subject: &str) -> FileError {
-        let advice = match self.is_matched {
-            true => {
-                "no computed key would match; first copy that topic with a `key` step that takes a field of the value"
+        let advice = match self.kind {
+            KeyUseKind::Text => "read `key_json` instead of `key`, or write bytes(key) if you mean the bytes",
+            KeyUseKind::Aggregated => "to read them in an aggregate, put a step such as `key: key_json.id` before it",
+            KeyUseKind::JoinedLeft => {
+                "no computed key would match; put a step such as `key: key_json.id` before the join"
             }
-            false => "use a field of the value instead of `key`, or write bytes(key) if you mean the bytes",
+            KeyUseKind::JoinedRight => "no computed key would match; give the join a field such as `key: key_json.id`",
         };
         let topic = &self.topic;
         FileError::new(
             self.at,
             format!(
-                "the keys of topic {topic} have a schema (subject {subject}), and steps see only their bytes: {advice}"
+                "the keys of topic {topic} have a schema (subject {subject}), and this step sees only their bytes: {advice}"
             ),
         )
     }
@@ -61,17 +72,17 @@ impl Pipeline {
     #[must_use]
     pub fn key_uses(&self) -> Vec<KeyUse> {
         let (mut uses, mut is_stored) = (Vec::new(), true);
-        let mut add_at = |at, topic: &TopicName, is_matched| {
+        let mut add_at = |at, topic: &TopicName, kind| {
             let topic = topic.clone();
-            uses.push(KeyUse { topic, is_matched, at });
+            uses.push(KeyUse { topic, kind, at });
         };
         let mut of_time = Uses::default();
         self.time.iter().for_each(|it| add_source(it, &mut of_time));
         if of_time.has_key {
-            add_at(self.from.at, self.from(), false);
+            add_at(self.from.at, self.from(), KeyUseKind::Text);
         }
         for step in &self.steps {
-            let mut add = |topic: &TopicName, is_matched| add_at(step.at, topic, is_matched);
+            let mut add = |topic: &TopicName, kind| add_at(step.at, topic, kind);
             match &step.body {
                 Body::Stateless(Action::Lookup { key, .. }) | Body::Dedupe { by: key, .. }
                     if is_stored && key.is_key() =>
@@ -79,14 +90,11 @@ impl Pipeline {
                     continue;
                 }
                 Body::Stateless(Action::Key(key)) if key.is_key() => continue,
-                Body::Stateless(Action::Lookup { topic, .. }) => add(topic, true),
-                Body::Join(join)
-                    if join.key.as_ref().is_none_or(Template::is_key) && (!is_stored || join.on.is_some()) =>
-                {
-                    add(&join.topic, true)
+                Body::Join(join) if !join.computes_key() && (!is_stored || join.on.is_some()) => {
+                    add(&join.topic, KeyUseKind::JoinedRight)
                 }
-                Body::Join(join) if join.key.as_ref().is_some_and(|it| !it.is_key()) && is_stored => {
-                    add(self.from(), true)
+                Body::Join(join) if join.computes_key() && is_stored && join.on.is_none() => {
+                    add(self.from(), KeyUseKind::JoinedLeft)
                 }
                 // A module can read any key, and choose another.
                 Body::Wasm(_) => break,
@@ -96,19 +104,21 @@ impl Pipeline {
                 let mut of_right = Uses::default();
                 join.key
                     .iter()
-                    .filter(|it| !it.is_key())
-                    .for_each(|it| add_template(it, &mut of_right));
+                    .filter(|key| !key.is_key() && join.format.is_none())
+                    .for_each(|key| add_template(key, &mut of_right));
                 join.time.iter().for_each(|it| add_source(it, &mut of_right));
                 if of_right.has_key {
-                    add(&join.topic, false);
+                    add(&join.topic, KeyUseKind::Text);
                 }
             }
             let mut read = Uses::default();
             add_step(&step.body, &mut read);
             if is_stored && read.has_key {
-                add(self.from(), false);
+                add(self.from(), KeyUseKind::Text);
+            } else if is_stored && read.has_key_json && matches!(step.body, Body::Aggregate { .. }) {
+                add(self.from(), KeyUseKind::Aggregated);
             }
-            is_stored &= !matches!(step.body, Body::Stateless(Action::Key(_)));
+            is_stored &= !matches!(step.body, Body::Stateless(Action::Key(_)) | Body::Table(Some(_)));
         }
         uses
     }
@@ -142,7 +152,7 @@ impl Pipeline {
             let (fields, is_whole) = match &step.body {
                 Body::Stateless(Action::Filter(_) | Action::Route(_) | Action::Key(_))
                 | Body::Dedupe { .. }
-                | Body::Table => {
+                | Body::Table(None) => {
                     continue;
                 }
                 Body::Stateless(Action::FilterWithoutTombstones(_) | Action::Headers(_)) | Body::Sort { .. } => {
@@ -171,6 +181,23 @@ impl Pipeline {
     }
 }
 
+/// Whether a step without state reads `key_json`.
+pub(crate) fn reads_key_json(action: &Action) -> bool {
+    let mut read = Uses::default();
+    match action {
+        Action::PrepareDedupe(key) | Action::PrepareJoin(Some(key)) => add_template(key, &mut read),
+        written => drop(add_step(&Body::Stateless(written.clone()), &mut read)),
+    }
+    read.has_key_json
+}
+
+/// Whether an expression reads `key_json`.
+pub(crate) fn source_reads_key_json(source: &str) -> bool {
+    let mut read = Uses::default();
+    add_source(source, &mut read);
+    read.has_key_json
+}
+
 /// Returns the fields that the step adds, or `None` if it replaces the value.
 fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
     match body {
@@ -179,7 +206,7 @@ fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
         }
         Body::Stateless(Action::Route(branches)) => branches.iter().for_each(|it| add_source(&it.when, read)),
         Body::Stateless(Action::Key(template)) | Body::Dedupe { by: template, .. } => add_template(template, read),
-        Body::Stateless(Action::Remove(_) | Action::RemovePaths(_)) | Body::Sort { .. } | Body::Table => {}
+        Body::Stateless(Action::Remove(_) | Action::RemovePaths(_)) | Body::Sort { .. } | Body::Table(None) => {}
         Body::Stateless(Action::Headers(headers)) => {
             headers.iter().for_each(|(_, template)| add_template(template, read));
         }
@@ -219,7 +246,7 @@ fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
                 .for_each(|it| it.add_uses(read));
             return None;
         }
-        Body::Stateless(_) | Body::Aggregate { .. } | Body::Wasm(_) => return None,
+        Body::Stateless(_) | Body::Aggregate { .. } | Body::Wasm(_) | Body::Table(Some(_)) => return None,
     }
     Some(Vec::new())
 }

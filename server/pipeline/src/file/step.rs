@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use deployment::operation::WindowSpec;
+use deployment::operation::{JoinSpec, WindowSpec};
 use deployment::records::{CONFIG_BYTES_MAX, CONFIG_ENTRIES_MAX};
-use deployment::stage::{Action, Branch, Template};
+use deployment::stage::{Action, Branch, RowFormat, Template};
 use expression::Scope;
 use model::TopicName;
 use plugin::ModuleLimits;
@@ -53,12 +53,14 @@ pub(super) const AGGREGATE_FIELDS: &[&str] = &[
     "call_time",
     "memory",
 ];
-pub(super) const LOOKUP_FIELDS: &[&str] = &["topic", "key", "as"];
+pub(super) const LOOKUP_FIELDS: &[&str] = &["topic", "format", "key", "as"];
+pub(super) const ROW_FORMATS: &[(&str, RowFormat)] = &[("debezium", RowFormat::Debezium)];
 pub(super) const SCRIPT_FIELDS: &[&str] = &["name", "code", "state", "expire_after", "call_time", "memory"];
 pub(super) const JOIN_FIELDS: &[&str] = &[
     "name",
     "topic",
     "on",
+    "format",
     "key",
     "stable_key",
     "time",
@@ -70,7 +72,7 @@ pub(super) const JOIN_FIELDS: &[&str] = &[
     "history",
     "as",
 ];
-pub(super) const TABLE_FIELDS: &[&str] = &["name"];
+pub(super) const TABLE_FIELDS: &[&str] = &["name", "format"];
 pub(super) const WASM_FIELDS: &[&str] = &["name", "module", "code", "config", "call_time", "memory"];
 
 /// The variables of a record that comes straight from a topic.
@@ -228,6 +230,7 @@ impl Reader<'_> {
         let key = self.required_template(&fields, "key");
         let field = self.target_field(&fields);
         Some(Action::Lookup {
+            format: self.row_format(&fields),
             topic: topic?,
             key: key?,
             field: field?,
@@ -304,9 +307,18 @@ impl Reader<'_> {
         let has_stable_key = fields
             .get("stable_key")
             .and_then(|it| self.choice(it, &[("true", true), ("false", false)]));
+        let format = self.row_format(&fields);
+        let operation = self.join_operation(&fields, topic.clone())?;
+        if let Some(entry) = fields.get("format")
+            && matches!(operation.join, Some(JoinSpec::StreamStream { .. }))
+        {
+            self.report(entry.at, "`format` reads a table, and a stream-stream join has none");
+        }
+
         Some(Body::Join(Join {
+            format,
             has_stable_key: has_stable_key.unwrap_or(false),
-            operation: self.join_operation(&fields, topic.clone())?,
+            operation,
             topic: topic?,
             on,
             key,
@@ -316,10 +328,12 @@ impl Reader<'_> {
     }
 
     fn table(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
-        if !node.is_null() {
-            self.named_fields(node, "`table`", TABLE_FIELDS, parts)?;
-        }
-        Some(Body::Table)
+        let fields = self.named_fields(node, "`table`", TABLE_FIELDS, parts)?;
+        let format = self.row_format(&fields);
+
+        // A format needs state before the next step.
+        self.scope.has_position &= format.is_none();
+        Some(Body::Table(format))
     }
 
     fn script(&mut self, entry: &Entry, parts: &mut Parts) -> Option<Module> {
@@ -437,6 +451,10 @@ impl Reader<'_> {
             parts.name = Some(Located { value, at });
         }
         Some(fields)
+    }
+
+    pub(super) fn row_format(&mut self, fields: &Fields<'_>) -> Option<RowFormat> {
+        self.choice(fields.get("format")?, ROW_FORMATS)
     }
 
     fn other_topic(&mut self, fields: &Fields<'_>, parts: &mut Parts) -> Option<TopicName> {

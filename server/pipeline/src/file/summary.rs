@@ -2,13 +2,14 @@
 
 use deployment::operation::{JoinSpec, Operation, WindowSpec};
 use deployment::records::Guarantee;
-use deployment::stage::{Action, Branch, Template};
+use deployment::stage::{Action, Branch, RowFormat, Template};
 use model::TopicName;
 
 use super::chain::{Aggregator, Body, Module, Step};
 use super::document::GUARANTEES;
 use super::error::brief;
 use super::operation::{EMIT_MODES, JOIN_KINDS, UNITS};
+use super::step::ROW_FORMATS;
 use crate::duration::shown;
 
 const ROWS: &str = "one row for each key";
@@ -40,7 +41,7 @@ pub(super) fn of_step(step: &Step) -> String {
                 join.field
             )
         }
-        Body::Table => ROWS.to_owned(),
+        Body::Table(format) => of_table(*format),
     })
 }
 
@@ -75,11 +76,20 @@ pub(crate) fn of_action(action: &Action, routes: &[TopicName]) -> (&'static str,
             None => items.clone(),
         },
         Action::Route(branches) => listed(branches.iter().map(branch)),
-        Action::Lookup { topic, key, field } => format!("{topic} by {} as {field}", of_template(key)),
+        Action::Lookup {
+            topic,
+            key,
+            field,
+            format,
+        } => {
+            let format = format.map_or_else(String::new, |format| format!(" ({})", of_row_format(Some(format))));
+            format!("{topic}{format} by {} as {field}", of_template(key))
+        }
+        Action::ReadJoinedRow(format) => of_row_format(Some(*format)),
         Action::Wasm { name, .. } => name.clone(),
         Action::PrepareAggregate => String::new(),
         Action::PrepareDedupe(id) => of_template(id),
-        Action::Table { .. } => ROWS.to_owned(),
+        Action::Table { format, .. } => of_table(*format),
         Action::PrepareJoin(key) | Action::PrepareRows(key) => key.as_ref().map(of_template).unwrap_or_default(),
     };
     (action.kind(), text)
@@ -91,6 +101,17 @@ pub(crate) fn of_template(template: &Template) -> String {
         Template::List(items) => format!("[{}]", listed(items.iter().map(of_template))),
         Template::Object(fields) => of_fields(fields),
     }
+}
+
+fn of_table(format: Option<RowFormat>) -> String {
+    format.map_or_else(
+        || ROWS.to_owned(),
+        |format| format!("{ROWS} ({})", word(ROW_FORMATS, format)),
+    )
+}
+
+pub(crate) fn of_row_format(format: Option<RowFormat>) -> String {
+    format.map_or_else(|| "none".to_owned(), |format| word(ROW_FORMATS, format))
 }
 
 pub(crate) fn of_guarantee(guarantee: Guarantee) -> String {

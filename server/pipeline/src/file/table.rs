@@ -19,7 +19,7 @@ pub struct CompactionWarning {
 
 /// The steps before the first `table`, and those from it on.
 pub(crate) fn split(steps: &[Step]) -> (&[Step], &[Step]) {
-    let start = steps.iter().position(|step| matches!(step.body, Body::Table));
+    let start = steps.iter().position(|step| matches!(step.body, Body::Table(_)));
     steps.split_at(start.unwrap_or(steps.len()))
 }
 
@@ -79,7 +79,7 @@ fn refusal(step: &Step) -> Option<String> {
         Body::Stateless(_) => return None,
         Body::Wasm(_) if step.is_script() => return None,
         Body::Wasm(_) => "a module can change the key of a row",
-        Body::Table => return Some("the records are already the rows of a table".to_owned()),
+        Body::Table(_) => return Some("the records are already the rows of a table".to_owned()),
         Body::Aggregate { operation, aggregator } => {
             let message = match (&operation.window, operation.emit, aggregator) {
                 (_, _, Aggregator::Module(_)) => "needs `fields`, because a module cannot take a row out again",

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use deployment::stage::{Action, RowTarget, Source, Stage, StateAction, StateStep};
+use deployment::stage::{Action, RowFormat, RowTarget, Source, Stage, StateAction, StateStep};
 use deployment::{Deployment, ProcessorName};
 use plugin::script::LINES_ABOVE;
 
@@ -37,6 +37,7 @@ pub(super) struct State<'a> {
     /// Both are empty unless the step is a `join`.
     pub(super) right_key: String,
     pub(super) right_time: &'a str,
+    pub(super) right_format: Option<RowFormat>,
 }
 
 /// A step without state that is in the file.
@@ -79,6 +80,7 @@ impl<'a> Outline<'a> {
                         .any(|(writer, stage)| writer.output == deployment.input && stage.keeps_keyless),
                     id: std::mem::take(&mut id),
                     right_key: right.map(join_key).unwrap_or_default(),
+                    right_format: right.and_then(|right| right.steps().find_map(|step| step.action.read_format())),
                     right_time: right.and_then(time).unwrap_or_default(),
                 });
             }
@@ -126,6 +128,7 @@ impl State<'_> {
             StateAction::Rows(RowTarget::Output) => "a table that is written",
             StateAction::Rows(RowTarget::Aggregate) => "a table that is aggregated",
             StateAction::Rows(RowTarget::Join) => "a table that is joined",
+            StateAction::CompleteRows => "a table of change events",
             StateAction::GroupRows(_) => "an aggregate of a table",
             StateAction::JoinRows(_) => "a join of a table",
         }

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use deployment::records::EXTRA_OUTPUTS_MAX;
-use deployment::stage::{self, Action, CountChange, DEDUPE_KEY_HEADER, Fate, INPUT_BLAME, Stepped, Steps, TIME_BLAME};
+use deployment::stage::{
+    self, Action, CountChange, DEDUPE_KEY_HEADER, Fate, INCOMPLETE_HEADER, INPUT_BLAME, Stepped, Steps, TIME_BLAME,
+};
 use deployment::typed_keys::{self, marked_for_join};
 use expression::{Budget, Expression, Payload, Record};
 use model::{Offset, Timestamp};
@@ -16,10 +18,11 @@ use plugin::calendar::parse_millis;
 use plugin::columns::ROWS_MAX;
 use plugin::error::{lossy, shorten};
 use plugin::output::OUTPUT_BYTES_MAX;
-use plugin::schemas::Decoder;
+use plugin::schemas::{Decoder, KEY_SCHEMA_HEADER};
 use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection, Trap, TrapKind};
 
 use super::edits::edited_headers;
+use super::keys::KeyReader;
 use super::module::ModuleStep;
 use super::step::{Compiled, EXPLODED_RECORDS_MAX, Effect, Step};
 use super::template::compile;
@@ -38,6 +41,8 @@ pub(super) struct Chain {
     has_typed_keys: bool,
     feeds_join: bool,
     decoder: Option<Arc<dyn Decoder>>,
+    /// Set if a step reads decoded keys.
+    pub(super) key_decoder: Option<Arc<dyn Decoder>>,
     /// Whether a decoded value that no step has changed goes on as it was stored. A routed one always does.
     keeps_bytes: bool,
     /// All that has to be decoded, if the steps only test some fields and pass the stored bytes on.
@@ -60,6 +65,8 @@ impl Chain {
         let mut is_in_table = begins_in_table;
         for step in steps {
             is_in_table |= step.action.begins_table();
+            let earlier = modules.last_mut().map_or(&mut first, |(_, steps)| steps);
+            earlier.extend(Step::reading_rows(step));
             match Compiled::new(step, is_in_table, resources)? {
                 Compiled::Module(module) => modules.push((module, Vec::new())),
                 Compiled::Native(step) => modules.last_mut().map_or(&mut first, |it| &mut it.1).push(step),
@@ -75,6 +82,7 @@ impl Chain {
                 .last()
                 .is_some_and(|step| matches!(step.action, Action::PrepareJoin(_))),
             decoder: None,
+            key_decoder: None,
             keeps_bytes: true,
             tested_fields: None,
         })
@@ -109,13 +117,19 @@ impl Chain {
             headers.clear();
             headers.extend(row.headers());
             let unquoted = run.unquote(row.key());
-            let key = Payload::new(unquoted.as_deref().or(row.key()));
+            let key_json = run.keys.json(row.key(), &headers);
+            let decoded = key_json.as_ref().ok().and_then(Option::as_deref);
+            let key = Payload::decoded(unquoted.as_deref().or(row.key()), decoded);
             let value = Payload::new(row.value());
             let mut record = record_of(&row, &key, &value, &headers);
             record.partition = batch.partition();
             let budget = Budget::for_bytes(record.size_bytes());
             run.begin(origin);
-            if let Some((_, reason)) = batch.next_flaw(row.index()).filter(|it| it.0 == row.index()) {
+            let flaw = batch.next_flaw(row.index()).filter(|(index, _)| *index == row.index());
+            if let Some(reason) = flaw
+                .map(|(_, reason)| reason)
+                .or(key_json.as_ref().err().map(String::as_str))
+            {
                 run.times.extend(self.time.as_ref().map(|_| None));
                 run.reject(None, format!("{INPUT_BLAME}{reason}"));
                 continue;
@@ -153,7 +167,8 @@ impl Chain {
         if decoded.as_ref().is_some_and(|it| it.len() < rows.len()) {
             return Err(Trap::new(TrapKind::Memory, "the decoded records are too large for one call").into());
         }
-        let mut run = Run::new(decoded.as_ref().unwrap_or(rows), self.has_typed_keys);
+        let keys = KeyReader::new(self.key_decoder.as_deref());
+        let mut run = Run::new(decoded.as_ref().unwrap_or(rows), keys, self.has_typed_keys);
         run.deletes_rows = deletes_rows;
         self.start(&mut run)?;
         for (module, steps) in &mut self.modules {
@@ -210,6 +225,7 @@ impl Steps for Chain {
 /// One call of a chain.
 struct Run<'a> {
     batch: &'a Batch,
+    keys: KeyReader<'a>,
     /// The records that are routed or have passed the steps so far. Some may be from a row that is rejected later.
     rows: Vec<OutputRow>,
     size_bytes: usize,
@@ -229,9 +245,10 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    fn new(batch: &'a Batch, has_typed_keys: bool) -> Self {
+    fn new(batch: &'a Batch, keys: KeyReader<'a>, has_typed_keys: bool) -> Self {
         Run {
             batch,
+            keys,
             rows: Vec::with_capacity(batch.len()),
             size_bytes: 0,
             buffer: BytesMut::new(),
@@ -353,6 +370,29 @@ impl<'a> Run<'a> {
                 self.quotes_key = self.has_typed_keys && !is_json;
                 let key = &Payload::new(key.as_deref());
                 self.pass(rest, &Record { key, ..*record }, budget)?;
+            }
+            Effect::Change(change) => {
+                self.quotes_key = self.has_typed_keys && !change.is_json_key;
+                let key = &Payload::new(Some(&change.key));
+                let value = &Payload::new(change.row.as_ref().map(|row| row.json.as_bytes()));
+
+                let mut headers = record.headers.to_vec();
+                headers.retain(|(name, _)| *name != KEY_SCHEMA_HEADER.as_bytes());
+                if change.row.as_ref().is_some_and(|row| row.is_incomplete) {
+                    headers.push((INCOMPLETE_HEADER.as_bytes(), None));
+                }
+
+                let headers = &headers[..];
+                self.pass(
+                    rest,
+                    &Record {
+                        key,
+                        value,
+                        headers,
+                        ..*record
+                    },
+                    budget,
+                )?;
             }
             Effect::Id(id) => {
                 let quoted = self.quoted(record);
@@ -490,7 +530,9 @@ impl<'a> Run<'a> {
                 .map(|it| (it.name.as_bytes(), it.value.as_deref()));
             let headers: Vec<_> = headers.collect();
             let unquoted = self.unquote(result.key.as_deref());
-            let key = Payload::new(unquoted.as_deref().or(result.key.as_deref()));
+            // A module may have made any bytes of the key.
+            let key_json = self.keys.json(result.key.as_deref(), &headers).ok().flatten();
+            let key = Payload::decoded(unquoted.as_deref().or(result.key.as_deref()), key_json.as_deref());
             let value = Payload::new(result.value.as_deref());
             let record = Record {
                 partition: batch.partition(),

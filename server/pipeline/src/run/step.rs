@@ -1,16 +1,17 @@
 //! What each step without state, apart from a module, makes of one record.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
-use deployment::stage::{self, Action, Fate, FieldPath, LookupTable};
+use deployment::stage::{self, Action, Fate, FieldPath, RowFormat};
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
-use plugin::schemas::Decoder;
+use schemas::debezium::EventError;
 use sha2::{Digest as _, Sha256};
 
 use super::edits::{self, HeaderEdit};
+use super::lookup::Lookup;
 use super::module::ModuleStep;
 use super::plain_keys::PlainKeys;
+use super::rows::Change;
 use super::table::steps::RowEdit;
 use super::template::{Template, compile};
 use super::{Label, Resources};
@@ -48,7 +49,8 @@ enum Work {
     KeepKey,
     Explode(Expression, Option<String>),
     Route(Vec<(Expression, u32)>),
-    Lookup(Arc<dyn LookupTable>, Option<Arc<dyn Decoder>>, Template, String),
+    Lookup(Lookup, Template, String),
+    ReadDebezium,
     PrepareAggregate,
     PrepareDedupe(Template),
     PrepareJoin(Option<Template>),
@@ -78,6 +80,8 @@ pub(super) enum Effect<'a> {
     Id(Option<Cow<'a, [u8]>>),
     /// Each replaces all headers of its name. One without a value only removes them.
     Headers(Vec<HeaderEdit<'a>>),
+    /// The key and the row of a change event.
+    Change(Box<Change>),
     /// One record for each value.
     Values(Vec<Vec<u8>>),
     Row(RowEdit<'a>),
@@ -87,6 +91,7 @@ enum Refusal {
     Failed(Error),
     Unfit(&'static str),
     UndecodableRow(String),
+    NoRow(EventError),
 }
 
 impl From<Error> for Refusal {
@@ -124,12 +129,17 @@ impl Compiled {
                     .map(|it| compile(&it.when).map(|when| (when, it.output)));
                 Work::Route(branches.collect::<Result<_, String>>()?)
             }
-            Action::Lookup { topic, key, field } => Work::Lookup(
-                resources.table(topic)?,
-                resources.decoder(topic),
+            Action::Lookup {
+                topic,
+                key,
+                field,
+                format,
+            } => Work::Lookup(
+                Lookup::new(topic, *format, resources)?,
                 Template::new(key)?,
                 field.clone(),
             ),
+            Action::ReadJoinedRow(RowFormat::Debezium) => Work::ReadDebezium,
             Action::Wasm {
                 name,
                 module,
@@ -154,7 +164,7 @@ impl Compiled {
             Action::PrepareDedupe(id) => Work::PrepareDedupe(Template::new(id)?),
             Action::PrepareJoin(Some(key)) if key.is_key() && resources.has_typed_keys() => Work::PrepareJoin(None),
             Action::PrepareJoin(key) => Work::PrepareJoin(key.as_ref().map(Template::new).transpose()?),
-            Action::Table { is_windowed } => Work::Table {
+            Action::Table { is_windowed, .. } => Work::Table {
                 is_windowed: *is_windowed,
             },
             Action::PrepareRows(on) => Work::PrepareRows(on.as_ref().map(Template::new).transpose()?),
@@ -168,6 +178,25 @@ impl Compiled {
 }
 
 impl Step {
+    /// The part of a `table` with a format that comes before the row enters the table.
+    pub(super) fn reading_rows(step: &stage::Step) -> Option<Self> {
+        let Action::Table {
+            format: Some(RowFormat::Debezium),
+            ..
+        } = step.action
+        else {
+            return None;
+        };
+        Some(Step {
+            label: Label {
+                index: step.index,
+                kind: step.action.kind(),
+            },
+            is_in_table: true,
+            work: Work::ReadDebezium,
+        })
+    }
+
     /// See [`stage::Stage::keeps_keyless`].
     pub(super) fn keep_keyless(&mut self) {
         if let Work::PrepareJoin(key) = &mut self.work {
@@ -192,6 +221,7 @@ impl Step {
                 self.label.blame(format_args!("{error}; the record is a tombstone"))
             }
             Refusal::Failed(error) => self.label.blame(error),
+            Refusal::NoRow(error) => self.label.blame(error),
             Refusal::Unfit(reason) => self.label.blame(reason),
             Refusal::UndecodableRow(reason) => self.label.blame(format_args!("in the table, {reason}")),
         })
@@ -222,22 +252,16 @@ impl Step {
             Work::Headers(headers) => Effect::Headers(edits::header_edits(headers, record, budget)?),
             Work::Key(template) => key_effect(template, record, budget)?,
             Work::KeepKey => Effect::Pass,
+            Work::ReadDebezium => {
+                let change = Change::of(record.key.readable(), record.value.bytes());
+                Effect::Change(Box::new(change.map_err(Refusal::NoRow)?))
+            }
             Work::Explode(items, field) => Effect::Values(explode(items, field.as_deref(), record, budget)?),
             Work::Route(branches) => route(branches, record, budget)?,
-            Work::Lookup(table, decoder, key, field) => {
+            Work::Lookup(lookup, key, field) => {
                 let key = key.evaluate(record, budget)?.into_key(budget)?;
-                let (mut found, mut json) = (key.as_deref().and_then(|key| table.get(key)), Vec::new());
-                if found.is_none()
-                    && let Some(reason) = key.as_deref().and_then(|key| table.flaw(key))
-                {
-                    return Err(Refusal::UndecodableRow(reason));
-                }
-                if let (Some(value @ [0 | 1, ..]), Some(decoder)) = (found.as_deref(), decoder)
-                    && let Some(decoded) = decoder.begin(None)(value, None, &mut json)
-                {
-                    decoded.map_err(Refusal::UndecodableRow)?;
-                    found = Some(json.into());
-                }
+                let found = key.as_deref().map_or(Ok(None), |key| lookup.find(key));
+                let found = found.map_err(Refusal::UndecodableRow)?;
                 budget.widen(found.as_ref().map_or(0, |it| it.len()));
                 let value = with_field(record.value, field, found.as_deref(), budget)?;
                 match (key, found) {

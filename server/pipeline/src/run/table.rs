@@ -8,16 +8,19 @@
 //! ```
 //! These are in repartition topics and in the state, so their form must not change. No result has them.
 
+mod completion;
 mod groups;
 mod join;
 mod rows;
 pub(super) mod steps;
 
+pub(super) use completion::Completion;
 pub(super) use groups::Groups;
 pub(super) use join::Partners;
 pub(super) use rows::Rows;
 
 use bytes::{Buf, BufMut, Bytes};
+use deployment::stage::INCOMPLETE_HEADER;
 use plugin::error::lossy;
 use plugin::state::{KeyRange, StateError};
 use plugin::{Header, Row, Trap, TrapKind};
@@ -29,6 +32,8 @@ const CHANGE: &str = "table.change";
 
 /// The longest key of a row, a group or a partner. Two of them and an order become one key of the state.
 const KEY_BYTES_MAX: usize = 4_096;
+/// A call of a task can store a row of this size, with its keys.
+const ROW_BYTES_MAX: usize = 400 << 10;
 
 /// Whether only the stages of a table may see this header.
 pub(crate) fn is_internal(name: &[u8]) -> bool {
@@ -46,6 +51,11 @@ pub(crate) fn id_of<'a>(
 
 fn find<'a>(mut headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>, name: &str) -> Option<&'a [u8]> {
     headers.find(|(other, _)| *other == name.as_bytes())?.1
+}
+
+/// See [`INCOMPLETE_HEADER`].
+fn is_incomplete(row: &Row<'_>) -> bool {
+    row.headers().any(|(name, _)| name == INCOMPLETE_HEADER.as_bytes())
 }
 
 fn header(name: &'static str, value: &[u8]) -> Header {

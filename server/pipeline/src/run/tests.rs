@@ -88,6 +88,7 @@ fn route(conditions: &[&str]) -> Action {
 
 fn lookup(key: &str) -> Action {
     Action::Lookup {
+        format: None,
         topic: TopicName::new("countries").unwrap(),
         key: of(key),
         field: "found".to_owned(),
@@ -189,7 +190,11 @@ impl Resources for Doubles {
         Ok(Box::new(Words { habit, calls }))
     }
 
-    fn table(&mut self, _: &TopicName) -> Result<Arc<dyn LookupTable>, String> {
+    fn table(
+        &mut self,
+        _: &TopicName,
+        _: Option<deployment::stage::RowFormat>,
+    ) -> Result<Arc<dyn LookupTable>, String> {
         Ok(Arc::new(Countries))
     }
 }
@@ -526,6 +531,7 @@ fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>)
         writes_as,
         stores_typed_keys: false,
         keeps_keyless: false,
+        reader_schemas: Vec::new(),
     }
 }
 

@@ -32,6 +32,8 @@ pub struct Sources {
     pub input: Vec<Sample>,
     /// The topics of lookups and joins.
     pub others: BTreeMap<TopicName, Vec<Sample>>,
+    /// Those of them whose keys have a schema. The samples have the JSON of such keys.
+    pub with_decoded_keys: BTreeSet<TopicName>,
     pub modules: Vec<Arc<dyn Module>>,
     pub schemas: Option<Arc<dyn plugin::schemas::Catalog>>,
     pub now: Timestamp,
@@ -198,6 +200,9 @@ impl From<TrialError> for Halt {
 impl Run<'_> {
     fn load_tables(&self) {
         for topic in distinct(self.stages.iter().flat_map(|(_, it)| it.lookup_topics())) {
+            if self.sources.with_decoded_keys.contains(topic) {
+                self.environment.tables.note_decoded_keys(topic);
+            }
             for sample in self.sources.others.get(topic).into_iter().flatten() {
                 self.environment
                     .put(topic, sample.partition, &self.with_plain_key(&sample.record));
@@ -209,7 +214,7 @@ impl Run<'_> {
         let stages = self.stages;
         for (at, (_, deployment)) in stages.iter().enumerate() {
             let state = deployment.stage.as_ref().and_then(|stage| stage.state.as_ref());
-            if let Some(state) = state.filter(|state| state.index == index && state.is_written()) {
+            if let Some(state) = state.filter(|state| state.index == index && !state.tracks_rows()) {
                 // The next stage puts the answers of such a join in order.
                 let last = at + usize::from(matches!(state.action, StateAction::JoinRows(_)));
                 return self.with_state(&stages[..=last], earlier);
@@ -409,7 +414,7 @@ fn apply(steps: &mut dyn Steps, sample: &Sample) -> Result<Result<Vec<Sample>, S
 fn write_joined_rows(stages: &mut [(ProcessorName, Deployment)]) {
     let [.., (_, join), (_, last)] = stages else { return };
     let state = last.stage.as_mut().and_then(|stage| stage.state.as_mut());
-    if let (Some(join), Some(state)) = (&mut join.stage, state.filter(|state| !state.is_written())) {
+    if let (Some(join), Some(state)) = (&mut join.stage, state.filter(|state| state.tracks_rows())) {
         join.after.clear();
         state.action = StateAction::Rows(RowTarget::Output);
     }

@@ -2,6 +2,7 @@
 
 mod aggregates;
 mod closing;
+mod debezium;
 mod inputs;
 mod lookups;
 mod naive;
@@ -9,6 +10,9 @@ mod properties;
 mod shapes;
 mod sorting;
 mod tables;
+
+use bytes::Bytes;
+use model::Timestamp;
 
 use super::preview::{Preview, RECORDS_MAX, Sample, Sources};
 use super::*;

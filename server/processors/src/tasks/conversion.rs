@@ -1,15 +1,18 @@
 //! Decodes the rows of a step before a task gets them, and encodes its results. The task waits while the registry cannot be read.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{Offset, TopicName};
+use pipeline::run::decodes_keys;
 use plugin::schemas::InputFormat;
+use schemas::{ChangedNames, Part};
 use streams::ResultRow;
 
 use super::halt::Halt;
 use super::rows::Step;
 use super::run::Job;
-use crate::schema_use::{Encoder, TopicSchemas};
+use crate::schema_use::{Encoder, ReaderSchema, TopicSchemas};
 
 impl Job {
     pub(super) fn schemas_of(&self, topic: &TopicName) -> TopicSchemas {
@@ -20,6 +23,7 @@ impl Job {
             &self.origin_of(topic),
         );
         schemas.requires_schema = self.deployment.input_format == InputFormat::Schema;
+        schemas.readers.clone_from(&self.stage.reader_schemas);
         schemas
     }
 
@@ -34,12 +38,54 @@ impl Job {
         pipeline.map_or_else(|| topic.clone(), |it| it.record.from.clone())
     }
 
-    pub(super) async fn load_encoder(&mut self) -> Result<(), Halt> {
+    /// Loads the schemas that the deployment has pinned.
+    pub(super) async fn load_schemas(&mut self) -> Result<(), Halt> {
+        if let Some(stage) = &self.deployment.stage {
+            let readers = ReaderSchema::load_all(&self.parts.registry, &stage.reader_schemas).await;
+            self.stage.reader_schemas = readers.map_err(Halt::Again)?;
+            self.stage.decodes_keys = decodes_keys(stage);
+
+            // The state has keys that no row may bring again. The first row that has one reports a registry that cannot be read.
+            if self.stage.decodes_keys && stage.state.is_some() {
+                let _ = self.schemas_of(&self.deployment.input).keys().load_subject().await;
+            }
+        }
+
         if let Some(pinned) = &self.deployment.output_schema {
-            let encoder = Encoder::new(pinned, self.schemas_of(&self.deployment.input)).await;
+            let encoder = Encoder::new(pinned, self.schemas_of(&self.deployment.input), self.input_subjects()).await;
             self.outputs.encoder = Some(Arc::new(encoder.map_err(Halt::Again)?));
         }
         Ok(())
+    }
+
+    fn input_subjects(&self) -> Vec<String> {
+        let stages = self.pipeline().map(|pipeline| pipeline.stages).unwrap_or_default();
+        let mut subjects = BTreeSet::new();
+        for deployment in stages.iter().map(|stage| &stage.deployment).chain([&self.deployment]) {
+            let inputs = deployment
+                .inputs()
+                .filter(|topic| !deployment.repartitions_through(topic));
+            let topics = inputs.chain(deployment.lookup_topics());
+            subjects.extend(topics.map(|topic| Part::Value.subject(topic.as_str())));
+        }
+        subjects.into_iter().collect()
+    }
+
+    /// Waits until the registry has the schemas of the keys, if a step decodes them.
+    pub(super) async fn learn_key_schemas(&mut self, steps: &[Step]) -> Result<(), Halt> {
+        if !self.stage.decodes_keys {
+            return Ok(());
+        }
+
+        let keys = Vec::from_iter(steps[0].batch.rows().map(|row| {
+            let header = row.headers().filter(|(name, _)| *name == Part::Key.header()).last();
+            (row.key(), header.and_then(|(_, value)| value))
+        }));
+        let schemas = self.schemas_of(&self.deployment.input).keys();
+        let learned = schemas
+            .learn_keys(keys.into_iter(), &mut self.stage.asks_for_keys_at)
+            .await;
+        learned.map_err(Halt::Again)
     }
 
     /// A decoded step may end earlier. The steps of a pipeline decode by themselves, and only need the schemas to be there.
@@ -78,17 +124,43 @@ impl Job {
             return Ok((results, Vec::new()));
         };
         encoder.check().map_err(Halt::Again)?;
-        let encode_all = move || {
-            let (mut encode, mut written, mut refused) =
-                (encoder.begin(), Vec::with_capacity(results.len()), Vec::new());
-            for mut result in results {
-                match (result.output == 0).then(|| encode(&mut result.value, &mut result.headers)) {
-                    Some(Err(reason)) => refused.push((result, reason)),
-                    _ => written.push(result),
-                }
+
+        let unencoded = Vec::from_iter(results.into_iter().map(|result| (result, None)));
+        let first = encoder.clone();
+        let mut outcomes = self.on_pool(move || encode_all(&first, unencoded, None)).await?;
+
+        // A new field of an input is the rare case, so only a refusal makes the task look for one.
+        if outcomes.iter().any(|(_, refusal)| refusal.is_some()) {
+            let changed = encoder.changed_names().await.map_err(Halt::Again)?;
+            if !changed.is_empty() {
+                outcomes = self
+                    .on_pool(move || encode_all(&encoder, outcomes, Some(&changed)))
+                    .await?;
             }
-            (written, refused)
-        };
-        self.on_pool(encode_all).await
+        }
+
+        let mut written = Vec::with_capacity(outcomes.len());
+        let mut refused = Vec::new();
+        for (result, refusal) in outcomes {
+            match refusal {
+                Some(reason) => refused.push((result, reason)),
+                None => written.push(result),
+            }
+        }
+        Ok((written, refused))
     }
+}
+
+/// Each result with the reason why it does not fit the schema.
+type Outcomes = Vec<(ResultRow, Option<String>)>;
+
+/// With `changed`, it only tries the refused results again.
+fn encode_all(encoder: &Encoder, mut outcomes: Outcomes, changed: Option<&ChangedNames>) -> Outcomes {
+    let mut encode = encoder.begin(changed);
+    for (result, refusal) in &mut outcomes {
+        if result.output == 0 && (changed.is_none() || refusal.is_some()) {
+            *refusal = encode(&mut result.value, &mut result.headers).err();
+        }
+    }
+    outcomes
 }

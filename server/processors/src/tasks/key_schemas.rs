@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use model::TopicName;
 use pipeline::file::Pipeline;
 use registry::Wanted;
 use schemas::Part;
@@ -30,44 +29,31 @@ impl Job {
                 .and_then(|it| Pipeline::parse(&stage.pipeline, it.record.text.as_bytes()).ok());
             self.stage.key_uses = parsed.map(|it| it.key_uses());
         }
-        let uses = self.stage.key_uses.as_deref().unwrap_or_default();
-        let is_due = |topic: &TopicName| {
-            uses.iter().any(|it| it.topic == *topic) && self.stage.checks_keys_at.get(topic).is_none_or(|at| *at <= now)
+
+        let input = &self.deployment.input;
+        let mut uses = self.stage.key_uses.iter().flatten();
+        let Some(used) = uses.find(|used| used.topic == *input) else {
+            return Ok(());
         };
-        let tables = self
-            .stage
-            .tables
-            .iter()
-            .filter(|it| is_due(&it.topic) && it.may_have_key_schemas());
-        let mut topics = Vec::from_iter(tables.map(|it| it.topic.clone()));
-        if !stage.is_repartitioned()
-            && is_due(&self.deployment.input)
-            && steps[0]
-                .batch
-                .rows()
-                .any(|row| may_name_schema(row.key(), row.headers().map(|it| it.0)))
+        let mut rows = steps[0].batch.rows();
+        if now < self.stage.checks_keys_at
+            || !rows.any(|row| may_name_schema(row.key(), row.headers().map(|(name, _)| name)))
         {
-            topics.push(self.deployment.input.clone());
+            return Ok(());
         }
-        for used in uses.iter().filter(|it| topics.contains(&it.topic)) {
-            let subject = Part::Key.subject(used.topic.as_str());
-            match self
-                .parts
-                .registry
-                .load(&[Wanted::Version(subject.clone(), Which::Latest)])
-                .await
-            {
-                Ok(store) if store.versions(&subject, Deleted::Hidden).is_ok() => {
-                    return Err(Halt::Again(used.error(&subject).to_string()));
-                }
-                // A worker without a registry knows no schemas.
-                Err(error) if error.code != Code::NotPermitted => return Err(Halt::Again(error.to_string())),
-                _ => {}
+
+        let subject = Part::Key.subject(input.as_str());
+        let wanted = [Wanted::Version(subject.clone(), Which::Latest)];
+        match self.parts.registry.load(&wanted).await {
+            Ok(store) if store.versions(&subject, Deleted::Hidden).is_ok() => {
+                return Err(Halt::Again(used.error(&subject).to_string()));
             }
+            // A worker without a registry knows no schemas.
+            Err(error) if error.code != Code::NotPermitted => return Err(Halt::Again(error.to_string())),
+            _ => {}
         }
-        for topic in topics {
-            self.stage.checks_keys_at.insert(topic, now.plus(CHECK_INTERVAL));
-        }
+
+        self.stage.checks_keys_at = now.plus(CHECK_INTERVAL);
         Ok(())
     }
 }

@@ -115,10 +115,10 @@ impl Job {
     pub(super) async fn load_tables(&mut self) -> Result<(), Halt> {
         let parts = &self.parts;
         let mut tables = Vec::new();
-        for topic in self.deployment.stage.iter().flat_map(|stage| stage.lookup_topics()) {
+        for (topic, format) in self.deployment.stage.iter().flat_map(|stage| stage.lookup_tables()) {
             let allowed = parts.client.authorize(&self.owner, Operation::Read, topic);
             allowed.map_err(|error| unreadable(topic, &describe(&error)))?;
-            let table = parts.tables.get(parts, topic, self.serdes_of(topic));
+            let table = parts.tables.get(parts, topic, format, self.serdes_of(topic));
             tables.push(table.ok_or_else(|| unreadable(topic, "the topic does not exist"))?);
         }
 

@@ -78,7 +78,7 @@ impl Job {
     /// Restores the task from its changelog. Writes the first record if the changelog is empty.
     pub(super) async fn restore(&mut self) -> Result<Task, Halt> {
         self.check_join()?;
-        self.load_encoder().await?;
+        self.load_schemas().await?;
         self.changelog_topic().await?;
         self.prepare_on_worker().await?;
         let options = self.options()?;

@@ -377,7 +377,10 @@ impl Job {
         self.inputs.epochs = inputs.epochs();
         inputs.report_gaps(&mut task);
         let checked = match &read {
-            Read::Rows(steps) => self.check_key_schemas(steps).await,
+            Read::Rows(steps) => self
+                .check_key_schemas(steps)
+                .await
+                .and(self.learn_key_schemas(steps).await),
             _ => Ok(()),
         };
         if let Err(halt) = checked.and_then(|()| self.check_tables()) {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use deployment::Deployment;
 use deployment::pipeline::{DeployedPipeline, PipelineName};
 use deployment::running::{DeploymentError, TaskStatus};
-use deployment::stage::{LookupTable, Order, Source, StageSteps, Writer};
+use deployment::stage::{LookupTable, Order, RowFormat, Source, StageSteps, Writer};
 use model::causes::describe;
 use model::{Monotonic, Offset, Timestamp, TopicName};
 use pipeline::run::{Resources, with_plain_keys};
@@ -26,7 +26,7 @@ use super::lookups::FillerWatch;
 use super::run::Job;
 use super::tables::Table;
 use crate::modules::Modules;
-use crate::schema_use::TopicSchemas;
+use crate::schema_use::{ReaderSchema, TopicSchemas};
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 /// The task has records to process. The next attempt deletes these too.
@@ -48,7 +48,12 @@ pub(super) struct StageRun {
     pub(super) has_typed_keys: bool,
     /// `None` until the pipeline's text has been read.
     pub(super) key_uses: Option<Vec<pipeline::file::fields::KeyUse>>,
-    pub(super) checks_keys_at: BTreeMap<TopicName, Monotonic>,
+    pub(super) checks_keys_at: Monotonic,
+    pub(super) reader_schemas: Vec<ReaderSchema>,
+    /// See [`pipeline::run::decodes_keys`].
+    pub(super) decodes_keys: bool,
+    /// See [`TopicSchemas::learn_keys`].
+    pub(super) asks_for_keys_at: Monotonic,
     /// The input has no records below this offset.
     trimmed: Offset,
     trims_at: Monotonic,
@@ -159,8 +164,11 @@ impl Resources for TaskResources<'_> {
         })
     }
 
-    fn table(&mut self, topic: &TopicName) -> Result<Arc<dyn LookupTable>, String> {
-        let table = self.tables.iter().find(|table| table.topic == *topic);
+    fn table(&mut self, topic: &TopicName, format: Option<RowFormat>) -> Result<Arc<dyn LookupTable>, String> {
+        let table = self
+            .tables
+            .iter()
+            .find(|table| table.topic == *topic && table.format == format);
         let table: Arc<Table> = table
             .ok_or_else(|| format!("the table of topic {topic} is not loaded"))?
             .clone();

@@ -5,6 +5,8 @@
 //!
 //! A record that its topic has deleted leaves the table too, because a table that is read again would lack it.
 
+mod decoding;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use std::time::Duration;
@@ -12,22 +14,24 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{CallContext, Client, FetchLimits, Fetched, Start};
 use deployment::placement::{Layout, Placement, TopicLayout};
-use deployment::stage::LookupTable;
+use deployment::stage::{LookupTable, RowFormat};
 use memory::{Charge, Purpose, Shortage, Turns};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
 use plugin::Host;
+use schemas::debezium::EventError;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
+use self::decoding::{Change, Content, Decoding};
 use super::halt::Halt;
 use super::parts::TaskParts;
-use crate::coders::records::{Misfit, Serdes};
-use crate::coders::{Coders, Role};
+use crate::coders::Coders;
+use crate::coders::records::Serdes;
 use crate::layout_watch::await_layout;
-use crate::schema_use::{TopicSchemas, may_name_schema, value_and_header};
+use crate::schema_use::TopicSchemas;
 
 /// The memory for one table. A task that needs a larger one stops.
 const TABLE_BYTES_MAX: usize = 256 << 20;
@@ -40,9 +44,10 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct Tables(Mutex<Vec<Weak<Table>>>);
 
-/// The table of one topic with one number of partitions and one pair of serdes. It is read again if any of them changes.
+/// The table of one topic with one format, one number of partitions and one pair of serdes. It is read again if any of them changes.
 pub(super) struct Table {
     pub(super) topic: TopicName,
+    pub(super) format: Option<RowFormat>,
     layout: TopicLayout,
     pub(super) serdes: Serdes,
     contents: Arc<Contents>,
@@ -79,7 +84,15 @@ struct Entries {
     size_bytes: usize,
     /// The partitions that have not been read to their end yet. They may have an older value for a key that is deleted.
     loading: usize,
-    may_have_key_schemas: bool,
+    /// See [`LookupTable::has_decoded_keys`].
+    has_decoded_keys: bool,
+    /// The last TRUNCATE of each partition.
+    truncations: BTreeMap<PartitionIndex, Truncation>,
+}
+
+struct Truncation {
+    offset: Offset,
+    timestamp: Timestamp,
 }
 
 struct UndecodableKey {
@@ -93,20 +106,26 @@ struct Version {
     partition: PartitionIndex,
     offset: Offset,
     value: Option<Bytes>,
-    /// Why the serde could not decode the value, which is then `None`.
+    /// Why the value could not be read. It is then `None`.
     flaw: Option<Box<str>>,
 }
 
 impl Tables {
     /// `None` if the topic does not exist.
-    pub(super) fn get(&self, parts: &TaskParts, topic: &TopicName, serdes: Serdes) -> Option<Arc<Table>> {
+    pub(super) fn get(
+        &self,
+        parts: &TaskParts,
+        topic: &TopicName,
+        format: Option<RowFormat>,
+        serdes: Serdes,
+    ) -> Option<Arc<Table>> {
         let layout = parts.placement.layout().topic(topic.as_str())?;
         let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         tables.retain(|table| table.strong_count() > 0);
         let known = tables
             .iter()
             .filter_map(Weak::upgrade)
-            .rfind(|table| table.topic == *topic && table.serdes == serdes);
+            .rfind(|table| table.topic == *topic && table.format == format && table.serdes == serdes);
         if let Some(table) = known.filter(|it| it.layout == layout && it.contents.progress.borrow().end.is_none()) {
             return Some(table);
         }
@@ -121,7 +140,11 @@ impl Tables {
         let reader = Reader {
             client: parts.client.clone(),
             context: parts.context.clone(),
-            schemas: TopicSchemas::new(&parts.registry, &parts.client, &parts.context, topic),
+            decoding: Decoding::new(
+                TopicSchemas::new(&parts.registry, &parts.client, &parts.context, topic),
+                format,
+                &serdes,
+            ),
             turns: parts.turns.clone(),
             host: parts.host.clone(),
             coders: parts.coders.clone(),
@@ -131,6 +154,7 @@ impl Tables {
         let follower = tokio::spawn(reader.follow(parts.placement.clone(), topic.clone(), layout));
         let table = Arc::new(Table {
             topic: topic.clone(),
+            format,
             layout,
             serdes,
             contents,
@@ -142,11 +166,6 @@ impl Tables {
 }
 
 impl Table {
-    pub(super) fn may_have_key_schemas(&self) -> bool {
-        let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
-        entries.may_have_key_schemas
-    }
-
     pub(super) fn partitions(&self) -> Vec<TopicPartition> {
         partitions(&self.topic, self.layout)
     }
@@ -187,14 +206,13 @@ impl LookupTable for Table {
     }
 
     fn flaw(&self, key: &[u8]) -> Option<String> {
-        if self.serdes.is_empty() {
-            return None;
-        }
-
         let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
-        let of_value = entries.latest(key).and_then(|latest| latest.flaw.as_ref());
-        let of_key = entries.undecodable_keys.get(key).map(|undecodable| &undecodable.reason);
-        of_value.or(of_key).map(ToString::to_string)
+        entries.flaw(key)
+    }
+
+    fn has_decoded_keys(&self) -> bool {
+        let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
+        entries.has_decoded_keys
     }
 }
 
@@ -208,7 +226,7 @@ impl Drop for Table {
 struct Reader {
     client: Client,
     context: CallContext,
-    schemas: TopicSchemas,
+    decoding: Decoding,
     turns: Arc<Turns>,
     host: Arc<dyn Host>,
     coders: Arc<Coders>,
@@ -230,7 +248,7 @@ impl Reader {
         self.contents.progress.send_modify(|progress| progress.end = Some(end));
     }
 
-    async fn read(self, partition: TopicPartition) -> End {
+    async fn read(mut self, partition: TopicPartition) -> End {
         let (index, mut start, mut is_loading) = (partition.partition, Start::Earliest, true);
         let mut limits = FetchLimits {
             records_max: usize::MAX,
@@ -247,13 +265,13 @@ impl Reader {
 
             let fetched = self.client.fetch_step(&self.context, &partition, start, &limits).await;
             let fetched = match fetched {
-                Ok(mut fetched) => self.decode(&mut fetched).await.map(|misfits| (fetched, misfits)),
+                Ok(mut fetched) => self.decode(&mut fetched).await.map(|changes| (fetched, changes)),
                 Err(error @ client::Error::OutOfRange { .. }) => return End::Outdated(describe(&error)),
                 Err(error) => Err(describe(&error)),
             };
             drop(turn);
 
-            let (fetched, misfits) = match fetched {
+            let (fetched, changes) = match fetched {
                 Ok(decoded) => decoded,
                 Err(cause) => {
                     self.contents
@@ -274,7 +292,7 @@ impl Reader {
                 entries.forget_below(index, moved);
             }
 
-            if self.apply(index, &fetched.records, &misfits, is_loaded) > table_bytes_max() {
+            if self.apply(index, changes, is_loaded) > table_bytes_max() {
                 return End::TooLarge;
             }
             self.await_memory(index).await;
@@ -310,44 +328,20 @@ impl Reader {
         memory.try_set(entries.size_bytes)
     }
 
-    /// See [`Coders::decode_fetched`].
-    async fn decode(&self, fetched: &mut Fetched) -> Result<Vec<Option<Misfit>>, String> {
+    /// Takes the records out of the fetch.
+    async fn decode(&mut self, fetched: &mut Fetched) -> Result<Vec<Change>, String> {
         let decoded = self.coders.decode_fetched(&self.serdes, fetched, false).await;
         let misfits = decoded.map_err(|error| error.to_string())?;
-
-        if self.serdes.value.is_none() {
-            self.learn_schemas(&mut fetched.records).await?;
-        }
-        Ok(misfits)
-    }
-
-    /// A lookup decodes a value with the rights of its own task. The table keeps no headers, so each value gets a prefix instead.
-    async fn learn_schemas(&self, records: &mut [Record]) -> Result<(), String> {
-        self.schemas.learn(records.iter().map(value_and_header)).await?;
-        for record in records {
-            if let (Some(value), Some(header)) = value_and_header(record)
-                && let Some(prefixed) = self.schemas.with_prefix(value, header)
-            {
-                record.value = Some(prefixed);
-            }
-        }
-        Ok(())
+        self.decoding
+            .changes(std::mem::take(&mut fetched.records), misfits)
+            .await
     }
 
     /// Returns the size of the table.
-    fn apply(
-        &self,
-        partition: PartitionIndex,
-        records: &[Record],
-        misfits: &[Option<Misfit>],
-        is_loaded: bool,
-    ) -> usize {
+    fn apply(&self, partition: PartitionIndex, changes: Vec<Change>, is_loaded: bool) -> usize {
         let mut entries = self.contents.entries.write().unwrap_or_else(PoisonError::into_inner);
-        for (index, record) in records.iter().enumerate() {
-            match misfits.get(index).and_then(Option::as_ref) {
-                Some(misfit) if misfit.role == Role::KeySerde => entries.put_undecodable_key(partition, record, misfit),
-                misfit => entries.put(partition, record, misfit),
-            }
+        for change in changes {
+            entries.apply(partition, change);
         }
         if is_loaded {
             entries.note_loaded();
@@ -358,7 +352,30 @@ impl Reader {
 
 impl Entries {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.latest(key)?.value.clone()
+        let latest = self.latest(key).filter(|latest| !self.is_truncated(latest))?;
+        latest.value.clone()
+    }
+
+    fn flaw(&self, key: &[u8]) -> Option<String> {
+        let latest = self.latest(key);
+        if latest.is_some_and(|latest| latest.value.is_some() && self.is_truncated(latest)) {
+            return Some(EventError::Truncate.to_string());
+        }
+
+        let of_value = latest.and_then(|latest| latest.flaw.as_ref());
+        let of_key = self.undecodable_keys.get(key).map(|undecodable| &undecodable.reason);
+        of_value.or(of_key).map(ToString::to_string)
+    }
+
+    /// Whether the database may have deleted the row. A TRUNCATE goes to one partition, so only timestamps order it with the others.
+    fn is_truncated(&self, version: &Version) -> bool {
+        self.truncations.iter().any(|(partition, truncation)| {
+            if *partition == version.partition {
+                version.offset < truncation.offset
+            } else {
+                version.timestamp <= truncation.timestamp
+            }
+        })
     }
 
     fn latest(&self, key: &[u8]) -> Option<&Version> {
@@ -366,32 +383,56 @@ impl Entries {
         versions.max_by_key(|it| (it.timestamp, it.partition))
     }
 
-    /// It copies the record, which shares its memory with a whole fetch.
-    fn put(&mut self, partition: PartitionIndex, record: &Record, misfit: Option<&Misfit>) {
-        let Some(key) = record.key.as_deref() else { return };
-        self.may_have_key_schemas |= may_name_schema(Some(key), record.headers.iter().map(|it| &it.key[..]));
-        let new = || (Box::from(key), Vec::with_capacity(1));
-        let (key, mut versions) = self.keys.remove_entry(key).unwrap_or_else(new);
-        self.size_bytes -= size_bytes(&key, &versions);
-        versions.retain(|it| it.partition != partition);
-        versions.push(Version {
+    /// It copies the value, which may share its memory with a whole fetch.
+    fn apply(&mut self, partition: PartitionIndex, change: Change) {
+        let Change {
+            record,
+            content,
+            has_decoded_key,
+        } = change;
+        self.has_decoded_keys |= has_decoded_key;
+
+        let (value, flaw) = match content {
+            Content::Stored => (record.value.as_deref().map(Bytes::copy_from_slice), None),
+            Content::Row(row) => {
+                let previous = record.key.as_deref().and_then(|key| self.get(key));
+                (Some(Bytes::copy_from_slice(&row.completed(previous.as_deref()))), None)
+            }
+            Content::Deletion => (None, None),
+            Content::UnreadableValue(reason) => (None, Some(reason.into_boxed_str())),
+            Content::UnreadableKey(reason) => return self.put_undecodable_key(partition, &record, reason),
+            Content::Truncation => {
+                let Record { offset, timestamp, .. } = record;
+                self.truncations.insert(partition, Truncation { offset, timestamp });
+                return;
+            }
+        };
+
+        let version = Version {
             timestamp: record.timestamp,
             partition,
             offset: record.offset,
-            value: record
-                .value
-                .as_deref()
-                .filter(|_| misfit.is_none())
-                .map(Bytes::copy_from_slice),
-            flaw: misfit.map(|misfit| misfit.to_string().into_boxed_str()),
-        });
+            value,
+            flaw,
+        };
+        if let Some(key) = &record.key {
+            self.put(key, version);
+        }
+    }
+
+    fn put(&mut self, key: &[u8], version: Version) {
+        let new = || (Box::from(key), Vec::with_capacity(1));
+        let (key, mut versions) = self.keys.remove_entry(key).unwrap_or_else(new);
+        self.size_bytes -= size_bytes(&key, &versions);
+        versions.retain(|earlier| earlier.partition != version.partition);
+        versions.push(version);
         if self.loading > 0 || has_value(&versions) {
             self.size_bytes += size_bytes(&key, &versions);
             self.keys.insert(key, versions);
         }
     }
 
-    fn put_undecodable_key(&mut self, partition: PartitionIndex, record: &Record, misfit: &Misfit) {
+    fn put_undecodable_key(&mut self, partition: PartitionIndex, record: &Record, reason: String) {
         let Some(key) = record.key.as_deref() else { return };
 
         if let Some(earlier) = self.undecodable_keys.remove(key) {
@@ -401,7 +442,7 @@ impl Entries {
             let undecodable = UndecodableKey {
                 partition,
                 offset: record.offset,
-                reason: misfit.to_string().into(),
+                reason: reason.into(),
             };
             self.size_bytes += undecodable.size_bytes(key);
             self.undecodable_keys.insert(key.into(), undecodable);
@@ -473,28 +514,38 @@ mod tests {
     use super::*;
 
     /// A partition, a key, a timestamp and a value.
-    type Change = (i32, &'static str, i64, Option<&'static str>);
+    type Written = (i32, &'static str, i64, Option<&'static str>);
 
-    fn put(entries: &mut Entries, (partition, key, time, value): Change) {
+    fn put(entries: &mut Entries, (partition, key, time, value): Written) {
         let record = Record {
-            offset: Offset::ZERO,
+            offset: Offset::new(time),
             timestamp: Timestamp::from_millis(time),
             key: Some(key.into()),
             value: value.map(Bytes::from),
             headers: Vec::new(),
         };
-        entries.put(PartitionIndex::new(partition), &record, None);
+        let is_truncation = key.is_empty();
+        let change = Change {
+            record,
+            content: if is_truncation {
+                Content::Truncation
+            } else {
+                Content::Stored
+            },
+            has_decoded_key: false,
+        };
+        entries.apply(PartitionIndex::new(partition), change);
     }
 
     #[test]
     fn the_order_in_which_partitions_are_read_makes_no_difference() {
-        let first: &[Change] = &[
+        let first: &[Written] = &[
             (0, "moved", 1, Some("old")),
             (0, "deleted", 1, Some("old")),
             (0, "corrected", 9, Some("wrong")),
             (0, "corrected", 2, Some("right")),
         ];
-        let second: &[Change] = &[(1, "moved", 5, Some("new")), (1, "deleted", 5, None)];
+        let second: &[Written] = &[(1, "moved", 5, Some("new")), (1, "deleted", 5, None)];
         for partitions in [[first, second], [second, first]] {
             let mut entries = Entries {
                 loading: 2,
@@ -507,6 +558,23 @@ mod tests {
             let found = ["moved", "deleted", "corrected"].map(|key| entries.get(key.as_bytes()));
             assert_eq!(found, [Some(Bytes::from("new")), None, Some(Bytes::from("right"))]);
         }
+    }
+
+    #[test]
+    fn a_row_from_before_a_truncate_is_a_flaw_in_every_partition() {
+        let mut entries = Entries::default();
+        for written in [
+            (0, "a", 1, Some("old")),
+            (0, "", 5, None),
+            (0, "b", 6, Some("new")),
+            (1, "c", 5, Some("old")),
+            (1, "d", 6, Some("new")),
+        ] {
+            put(&mut entries, written);
+        }
+
+        let found = [b"a", b"b", b"c", b"d"].map(|key| (entries.get(key).is_some(), entries.flaw(key).is_some()));
+        assert_eq!(found, [(false, true), (true, false), (false, true), (true, false)]);
     }
 
     #[test]

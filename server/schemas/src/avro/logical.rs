@@ -18,7 +18,7 @@ const UUID_GROUPS: [usize; 5] = [8, 4, 4, 4, 12];
 const NANOS_PER_DAY: i128 = 86_400_000_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Logical {
+pub(crate) enum Logical {
     Decimal {
         precision: usize,
         scale: i32,
@@ -65,7 +65,7 @@ impl Logical {
     }
 
     /// `None` if RFC 3339 has no text for it, such as a year after 9999.
-    pub(super) fn show_time(self, count: i64) -> Option<String> {
+    pub(crate) fn show_time(self, count: i64) -> Option<String> {
         let nanos = i128::from(count) * self.unit_nanos();
         let (seconds, rest) = (nanos.div_euclid(1_000_000_000), nanos.rem_euclid(1_000_000_000));
         let since = SignedDuration::new(i64::try_from(seconds).ok()?, rest as i32);

@@ -15,11 +15,28 @@ use crate::value::{Converted, Located, read_base64, refuse};
 struct Resolver<'a> {
     reader: &'a Avro,
     writer: &'a Avro,
+    /// The result is for steps, not for an encoding. It has the reader's defaults, and keeps what only the writer has.
+    completes: bool,
 }
 
 impl Avro {
     pub(crate) fn resolve(&self, writer: &Avro, value: Tree) -> Converted<Tree> {
-        Resolver { reader: self, writer }.value(self.root, writer.root, value)
+        let resolver = Resolver {
+            reader: self,
+            writer,
+            completes: false,
+        };
+        resolver.value(self.root, writer.root, value)
+    }
+
+    /// See [`Schema::decode_version`](crate::Schema::decode_version).
+    pub(crate) fn complete(&self, writer: &Avro, value: Tree) -> Converted<Tree> {
+        let resolver = Resolver {
+            reader: self,
+            writer,
+            completes: true,
+        };
+        resolver.value(self.root, writer.root, value)
     }
 }
 
@@ -41,6 +58,12 @@ impl Resolver<'_> {
                 }
             },
             (Kind::Union(branches), _, value) => self.branch(branches, written_at, value)?,
+            (Kind::Record(_), _, value)
+                if self.completes && !has_name_of(read, written) && !has_name_of(written, read) =>
+            {
+                value
+            }
+            (Kind::Enum(_), _, value) if self.completes => value,
             (Kind::Record(own), Kind::Record(other), Tree::Object(members)) => {
                 Tree::Object(self.fields(own, other, members, has_name_of(read, written))?)
             }
@@ -101,7 +124,17 @@ impl Resolver<'_> {
                     .iter()
                     .find(|it| it.aliases.contains(&name) && !written.places.contains_key(&it.name))
             };
-            let own = read.places.get(&name).map(|at| &read.fields[*at]).or_else(by_alias);
+            // A later version has the reader's name for the field as an alias.
+            let by_former_name = || {
+                let aliases = &written.fields[*written.places.get(&name).filter(|_| self.completes)?].aliases;
+                let former = aliases.iter().filter(|alias| !written.places.contains_key(*alias));
+                former
+                    .filter_map(|alias| read.places.get(alias))
+                    .map(|at| &read.fields[*at])
+                    .next()
+            };
+            let own = read.places.get(&name).map(|at| &read.fields[*at]);
+            let own = own.or_else(by_alias).or_else(by_former_name);
             match own.zip(written.places.get(&name)) {
                 Some((own, at)) => {
                     let value = self
@@ -109,10 +142,28 @@ impl Resolver<'_> {
                         .in_field(&name)?;
                     resolved.push((own.name.clone(), value));
                 }
-                None if is_version => {}
+                None if is_version && !self.completes => {}
                 None => resolved.push((name, value)),
             }
         }
+        if self.completes {
+            self.add_defaults(read, written, &mut resolved);
+        }
         Ok(resolved)
+    }
+
+    fn add_defaults(self, read: &Record, written: &Record, members: &mut Members) {
+        for field in read
+            .fields
+            .iter()
+            .filter(|field| !written.places.contains_key(&field.name))
+        {
+            if members.iter().all(|(name, _)| *name != field.name)
+                && let Some(json) = self.reader.default_json(field)
+                && let Ok(default) = Tree::parse(&json)
+            {
+                members.push((field.name.clone(), default));
+            }
+        }
     }
 }

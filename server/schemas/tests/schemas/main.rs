@@ -5,6 +5,8 @@
     reason = "the helpers of tests are not covered by the exception for tests"
 )]
 
+mod debezium;
+mod evolution;
 mod hostile;
 mod ledger;
 mod limits;

@@ -287,6 +287,7 @@ impl TaskOptions {
                 StateAction::Dedupe { .. }
                 | StateAction::Sort { .. }
                 | StateAction::Rows(_)
+                | StateAction::CompleteRows
                 | StateAction::GroupRows(_)
                 | StateAction::JoinRows(_),
             ) => self.definition == Definition::Transform,

@@ -22,7 +22,10 @@ use plugin::error::lossy;
 use plugin::state::{Clock, KeyRange, LEFT_STORE, RIGHT_STORE, SharedState, State, StatePage, Timer};
 use plugin::{Batch, CallError, Header, Output, OutputRow, Rejection, Row, Transform};
 
-use super::{CHANGE, Change, ChangeKind, Failure, KEY, KEY_BYTES_MAX, find, headers_without, id_of, prefix, range};
+use super::{
+    CHANGE, Change, ChangeKind, Failure, KEY, KEY_BYTES_MAX, ROW_BYTES_MAX, find, headers_without, id_of,
+    is_incomplete, prefix, range,
+};
 use crate::run::Label;
 use crate::run::step::with_field;
 
@@ -30,8 +33,6 @@ const OWED_STORE: &str = "owed";
 /// One call answers at most so many stored rows, and copies about so many bytes of their partners.
 const ANSWERS_MAX: usize = 4_096;
 const ANSWER_BYTES_MAX: usize = 2 << 20;
-/// A call of a task can store a row of this size, with its keys.
-const ROW_BYTES_MAX: usize = 400 << 10;
 
 pub(in crate::run) struct Partners {
     label: Label,
@@ -100,6 +101,11 @@ impl Partners {
         let mut value = row.shared_value();
         if self.has_typed_keys {
             value = value.map(value_before_join);
+        }
+
+        if let Some((key, incomplete)) = row.key().zip(value.as_ref()).filter(|_| is_incomplete(row)) {
+            let previous = call.right(key)?.map(|right| right.value);
+            value = Some(schemas::debezium::complete(incomplete, previous.as_deref()).into());
         }
         call.take_right(row, value)
     }

@@ -9,7 +9,7 @@ use crate::compile::compile;
 use crate::file::Pipeline;
 use crate::trial::{Environment, TrialSettings};
 
-fn start(environment: &Environment, steps: &[&str]) -> PipelineTrial<'static> {
+pub(super) fn start(environment: &Environment, steps: &[&str]) -> PipelineTrial<'static> {
     let text = format!("from: in\nto: out\nsteps:\n- {}", steps.join("\n- "));
     let pipeline = Pipeline::parse("p", text.as_bytes()).unwrap_or_else(|errors| panic!("{errors:#?}"));
     let settings = TrialSettings {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use pipeline::file::fields::{FieldUse, nearest};
+use plugin::schemas::OutputSchema;
 use registry::Wanted;
 use schemas::store::{Candidate as SchemaText, Code, Deleted, Which, topic_of};
 use schemas::{Format, Outline, Part, Schema};
@@ -42,6 +43,8 @@ impl Planner<'_> {
     /// A replay keeps the schema of its results, so that it writes the same bytes.
     pub(super) async fn pin_schema(&self, candidate: &mut Candidate, is_replay: bool) -> Result<(), Error> {
         let current = self.plugins.pipeline(&candidate.name).filter(|_| is_replay);
+        self.pin_reader_schemas(candidate, is_replay).await;
+
         let kept = current.and_then(|it| it.stages.iter().find_map(|it| it.deployment.output_schema.clone()));
         for (_, stage) in &mut candidate.compiled.stages {
             if let Some(output) = &mut stage.output_schema {
@@ -51,6 +54,35 @@ impl Planner<'_> {
             self.plugins.pin_schema(stage).await?;
         }
         Ok(())
+    }
+
+    /// A replay keeps them too, and so does a plan that cannot read the registry.
+    async fn pin_reader_schemas(&self, candidate: &mut Candidate, is_replay: bool) {
+        let current = self.plugins.pipeline(&candidate.name);
+        let stage = current
+            .as_ref()
+            .and_then(|current| current.stages.first()?.deployment.stage.as_ref());
+        let known = stage.map_or(&[][..], |stage| &stage.reader_schemas);
+
+        let mut readers = Vec::new();
+        for topic in &candidate.compiled.inputs {
+            let subject = Part::Value.subject(topic.as_str());
+            let kept = known.iter().find(|schema| schema.subject == subject).cloned();
+            if is_replay {
+                readers.extend(kept);
+            } else {
+                let latest = self.latest_with_id(&subject).await;
+                // A JSON Schema has no rules to read other versions by.
+                let latest = latest.filter(|(_, schema)| schema.format() != Format::Json);
+                readers.extend(latest.map(|(id, _)| OutputSchema { subject, id }).or(kept));
+            }
+        }
+
+        for (_, deployment) in &mut candidate.compiled.stages {
+            if let Some(stage) = &mut deployment.stage {
+                stage.reader_schemas.clone_from(&readers);
+            }
+        }
     }
 
     /// Refuses a field that would send every record of the latest schema to the dead-letter topic, and warns of other unknown ones.
@@ -134,7 +166,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Steps see a key with a schema as its bytes, although the UI and the command line show it decoded.
+    /// `key` is the bytes of a key with a schema, although the UI and the command line show it decoded.
     pub(super) async fn check_keys(&self, candidate: &Candidate) -> Result<(), Error> {
         for used in &candidate.key_uses {
             let subject = Part::Key.subject(used.topic.as_str());
@@ -147,15 +179,21 @@ impl Planner<'_> {
 
     /// A pipeline that needs no schema can be planned while the registry cannot be read.
     async fn latest(&self, subject: &str) -> Option<Arc<Schema>> {
-        if let Some((_, schema)) = self.planned_schemas.get(subject) {
-            return Some(schema.clone());
+        self.latest_with_id(subject).await.map(|(_, schema)| schema)
+    }
+
+    async fn latest_with_id(&self, subject: &str) -> Option<(i32, Arc<Schema>)> {
+        if let Some(planned) = self.planned_schemas.get(subject) {
+            return Some(planned.clone());
         }
         let wanted = [Wanted::Version(subject.to_owned(), Which::Latest)];
-        let source = self.plugins.registry.load(&wanted).await.ok().and_then(|store| {
+        let found = self.plugins.registry.load(&wanted).await.ok().and_then(|store| {
             let latest = store.version(subject, Which::Latest, Deleted::Hidden);
-            latest.ok().map(|it| store.source(it))
+            latest.ok().map(|version| (version.id, store.source(version)))
         });
-        parsed(source?).await.ok()
+
+        let (id, source) = found?;
+        Some((id, parsed(source).await.ok()?))
     }
 }
 

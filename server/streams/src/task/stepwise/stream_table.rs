@@ -151,6 +151,17 @@ impl Pattern for StreamTable {
         Ok(())
     }
 
+    fn right_value(&self, key: &[u8], time: i64, call: &mut Call<'_>) -> Result<Option<Bytes>, Setback> {
+        let entry = Key::new(Table::Right).bytes(key);
+        let stored = if self.history_ms.is_some() {
+            let version = call.entries().last(&entry, &entry.clone().number(time + 1))?;
+            version.map(|(_, stored)| stored)
+        } else {
+            call.entries().get(&entry)?
+        };
+        Ok(stored.and_then(|stored| stored.value))
+    }
+
     fn releases_at(&self, due: i64, entry: &[u8], _entries: &Entries) -> Result<Option<i64>, StoreError> {
         Ok(Parts::of(entry)?.is_in(Table::Waiting).then_some(due))
     }

@@ -149,7 +149,7 @@ impl Step {
                 format!(
                     "- join: {{ name: s{index}, topic: right, kind: {kind}, on: value.partner, as: other }}
 - map:
-    amount: 'value.amount + (value.other == null ? 100 : value.other.amount)'
+    amount: '0 + value.amount + (value.other == null ? 100 : value.other.amount)'
     partner: 'value.other == null ? null : value.other.partner'
     group: 'value.other == null ? value.group : value.other.group'\n"
                 )
