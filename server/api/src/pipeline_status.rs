@@ -27,7 +27,11 @@ pub struct PipelineSummary {
     #[schema(required)]
     pub lag: Option<i64>,
     pub lag_is_exact: bool,
+    /// The first of `inputs`.
     pub from: String,
+    /// All topics of the pipeline's `from`.
+    #[serde(default)]
+    pub inputs: Vec<String>,
     pub to: String,
     #[schema(value_type = ProcessorGuarantee)]
     pub guarantee: Extensible<Guarantee>,
@@ -50,7 +54,11 @@ pub struct PipelineStatus {
     pub lag: Option<i64>,
     /// If false, `lag` is an upper bound, as for a large backlog or during a transaction.
     pub lag_is_exact: bool,
+    /// The first of `inputs`.
     pub from: String,
+    /// All topics of the pipeline's `from`.
+    #[serde(default)]
+    pub inputs: Vec<String>,
     pub to: String,
     #[schema(value_type = ProcessorGuarantee)]
     pub guarantee: Extensible<Guarantee>,

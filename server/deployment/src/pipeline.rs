@@ -74,8 +74,12 @@ pub struct StoredPipeline {
     /// The line in which each script begins in its author's file, of which the text may be a part.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub script_lines: Vec<usize>,
+    /// The first topic of the file's `from`.
     #[serde(with = "text")]
     pub from: TopicName,
+    /// The others.
+    #[serde(with = "texts", skip_serializing_if = "Vec::is_empty", default)]
+    pub more_inputs: Vec<TopicName>,
     #[serde(with = "text")]
     pub to: TopicName,
     pub guarantee: Guarantee,
@@ -95,6 +99,11 @@ pub struct StoredPipeline {
 }
 
 impl StoredPipeline {
+    /// The topics of the file's `from`.
+    pub fn inputs(&self) -> impl Iterator<Item = &TopicName> {
+        std::iter::once(&self.from).chain(&self.more_inputs)
+    }
+
     #[must_use]
     pub fn unfinished_closing(&self) -> Option<&ClosingRequest> {
         self.closing.as_ref().filter(|request| !request.is_finished)

@@ -205,12 +205,19 @@ impl PipelineStatus {
         let index = outline.index;
         let mut stages = Vec::from_iter(self.current_stages().iter().filter(|stage| stage.runs(index)));
         let last = stages.pop();
+        // With several inputs, the first stage of each runs the same steps.
+        let is_parallel = last.is_some_and(|last| !last.has_state_at(index));
+        let parallel = Vec::from_iter(stages.extract_if(.., |_| is_parallel));
+
         // A stage that only tracks the rows of this step counts those of them that their topic refuses.
         let is_tracker = |stage: &&StageStatus| !stage.runs(index) && stage.state_index() == Some(index);
         stages.extend(self.current_stages().iter().filter(is_tracker));
 
         let mut counts = last.map(|stage| stage.counts(index)).unwrap_or_default();
         counts.index = index;
+        for stage in &parallel {
+            counts = plus(counts, &stage.counts(index));
+        }
         for earlier in &stages {
             let StepCounts { dropped, rejected, .. } = earlier.counts(index);
             let ended = StepCounts {
@@ -221,7 +228,7 @@ impl PipelineStatus {
             };
             counts = plus(counts, &ended);
         }
-        let mut rejecting = last.into_iter().chain(stages);
+        let mut rejecting = last.into_iter().chain(parallel).chain(stages);
         StepStatus {
             outline,
             processor: last.map(|stage| &stage.processor.deployed.name),

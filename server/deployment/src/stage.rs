@@ -71,7 +71,7 @@ pub enum Source {
         time: Option<String>,
     },
     Repartition {
-        /// One writer, or the left and the right side of a join.
+        /// One writer for each topic of `from` or else one, and then the right side of a join.
         writers: Vec<Writer>,
         order: Order,
     },
@@ -84,6 +84,17 @@ pub struct Writer {
     pub processor: ProcessorName,
     #[serde(with = "text")]
     pub input: TopicName,
+    /// Set if several writers have the same side. See [`Writer::sides`].
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub side: Option<u8>,
+}
+
+impl Writer {
+    /// The input of the step with state that each writer feeds: 1 for the right side of a join, and otherwise 0.
+    pub fn sides(writers: &[Writer]) -> impl Iterator<Item = usize> {
+        let indexed = writers.iter().enumerate();
+        indexed.map(|(index, writer)| writer.side.map_or(index, usize::from))
+    }
 }
 
 /// The order in which a step with state takes the records of its writers. A stricter order makes records wait longer.

@@ -43,7 +43,7 @@ const TYPES: [&str; 10] = [
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Scope {
     pub has_window: bool,
-    /// `partition` and `offset`.
+    /// `topic`, `partition` and `offset`.
     pub has_position: bool,
 }
 
@@ -187,7 +187,7 @@ impl Compiler<'_> {
             return Ok(leaf(Operation::Constant(Value::Type(known))));
         }
         let found = VARIABLES.into_iter().find(|(it, _)| *it == name);
-        let found = found.filter(|(_, it)| self.place != Place::Search || *it != Variable::Window);
+        let found = found.filter(|(_, it)| self.place != Place::Search || !it.is_of_pipelines());
         let (_, variable) = found.ok_or_else(|| self.unknown_variable(name))?;
         if let Some(reason) = self.refusal(variable) {
             return Err(self.error(format!("`{name}` {reason}")));
@@ -218,7 +218,8 @@ impl Compiler<'_> {
             _ if matches!(self.place, Place::Field { .. }) => {
                 Some("belongs to one record, so it must be inside an aggregate function, such as sum() or last()")
             }
-            Variable::Partition | Variable::Offset => (!has_position).then_some(
+            Variable::Topic if self.place == Place::Search => Some("exists only in a pipeline"),
+            Variable::Topic | Variable::Partition | Variable::Offset => (!has_position).then_some(
                 "is not known in or after a step with state; put it into a field with an earlier `set` step",
             ),
             _ => None,
@@ -230,7 +231,7 @@ impl Compiler<'_> {
         let usable: Vec<&str> = usable.map(|(it, _)| it).collect();
         let all = VARIABLES
             .into_iter()
-            .filter(|(_, it)| self.place != Place::Search || *it != Variable::Window);
+            .filter(|(_, it)| self.place != Place::Search || !it.is_of_pipelines());
         let names: Vec<&str> = all.map(|(it, _)| it).collect();
         let hint = match nearest(name, self.locals.iter().map(String::as_str).chain(names)) {
             Some(near) => format!("did you mean `{near}`?"),

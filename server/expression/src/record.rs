@@ -28,6 +28,8 @@ pub struct Record<'a> {
     pub key: &'a Payload<'a>,
     pub value: &'a Payload<'a>,
     pub headers: &'a [Header<'a>],
+    /// Empty where the variable is refused.
+    pub topic: &'a str,
     pub partition: PartitionIndex,
     pub offset: Offset,
     pub timestamp: Timestamp,
@@ -95,6 +97,7 @@ impl<'a> Record<'a> {
             key,
             value,
             headers: &[],
+            topic: "",
             partition: PartitionIndex::new(0),
             offset: Offset::ZERO,
             timestamp: Timestamp::from_millis(0),
@@ -124,6 +127,7 @@ impl<'a> Record<'a> {
             Variable::Key => Ok(Value::of_bytes(key.bytes)),
             Variable::KeyJson => key.parsed(),
             Variable::Headers => self.header_map(budget),
+            Variable::Topic => Ok(Value::Text(Cow::Borrowed(self.topic))),
             Variable::Partition => Ok(Value::int(self.partition.get().into())),
             Variable::Offset => Ok(Value::int(self.offset.get())),
             Variable::Timestamp => time::of_millis(self.timestamp)
@@ -164,6 +168,7 @@ pub(crate) enum Variable {
     Value,
     ValueText,
     Headers,
+    Topic,
     Partition,
     Offset,
     Timestamp,
@@ -172,12 +177,20 @@ pub(crate) enum Variable {
     Window,
 }
 
-pub(crate) const VARIABLES: [(&str, Variable); 11] = [
+impl Variable {
+    /// Whether only the steps of a pipeline can have it.
+    pub(crate) fn is_of_pipelines(self) -> bool {
+        matches!(self, Variable::Topic | Variable::Window)
+    }
+}
+
+pub(crate) const VARIABLES: [(&str, Variable); 12] = [
     ("key", Variable::Key),
     ("key_json", Variable::KeyJson),
     ("value", Variable::Value),
     ("value_text", Variable::ValueText),
     ("headers", Variable::Headers),
+    ("topic", Variable::Topic),
     ("partition", Variable::Partition),
     ("offset", Variable::Offset),
     ("timestamp", Variable::Timestamp),

@@ -5,6 +5,8 @@
 //!                                                      ▲
 //!                          the join's topic ─► P.j.right
 //! ```
+//! With several topics in `from`, each has a copy of the first processor: `P.source.1`, `P.source.2`, in the order of their names.
+//!
 //! Steps without state run in the processor upstream of them. The result depends only on the pipeline and its modules.
 
 mod modules;
@@ -70,7 +72,7 @@ pub fn compile(pipeline: &Pipeline, module: &dyn Fn(&str) -> Option<ModuleInfo>)
             pipeline.time.as_deref(),
             pipeline.start,
         ),
-        needs_repartition: false,
+        needs_repartition: pipeline.sources().count() > 1,
         table: None,
     };
     for (index, step) in (0_u16..).zip(&pipeline.steps) {
@@ -83,7 +85,7 @@ pub fn compile(pipeline: &Pipeline, module: &dyn Fn(&str) -> Option<ModuleInfo>)
 
     compiler.open.deployment.output_schema = pipeline.output_subject.clone().map(OutputSchema::latest_of);
     let mut stages = compiler.stages;
-    stages.push(compiler.open.finish());
+    stages.extend(compiler.open.for_each_source(pipeline).into_iter().map(Draft::finish));
     let outputs = pipeline.outputs().map(|topic| topic.value.clone());
     Ok(Compiled {
         inputs: distinct(pipeline.inputs().map(|topic| topic.value.clone())),
@@ -204,14 +206,22 @@ impl Compiler<'_> {
     fn repartition(&mut self, name: &str, order: Order, right: Option<Draft>) {
         let topic = format!("{}{REPARTITION_SUFFIX}", processor_name(self.pipeline, name));
         let topic = TopicName::new(&topic).expect("a processor's name leaves room for a suffix");
-        let writer = |draft: &Draft| Writer {
+
+        // In a tie of times, the later writer comes first.
+        let mut drafts = self.open.clone().for_each_source(self.pipeline);
+        drafts.reverse();
+        let left_count = drafts.len();
+        drafts.extend(right);
+
+        let writer = |(index, draft): (usize, &Draft)| Writer {
             processor: draft.name.clone(),
             input: draft.deployment.input.clone(),
+            side: (left_count > 1).then_some(u8::from(index >= left_count)),
         };
-        let writers = std::iter::once(&self.open).chain(&right).map(writer).collect();
-        let next = Draft::new(self.pipeline, name, &topic, Source::Repartition { writers, order });
-        let left = std::mem::replace(&mut self.open, next);
-        for (index, mut draft) in (0_u8..).zip(std::iter::once(left).chain(right)) {
+        let writers = drafts.iter().enumerate().map(writer).collect();
+        self.open = Draft::new(self.pipeline, name, &topic, Source::Repartition { writers, order });
+
+        for (index, mut draft) in (0_u8..).zip(drafts) {
             draft.deployment.output = topic.clone();
             draft.stage.writes_as = Some(index);
             self.stages.push(draft.finish());
@@ -280,6 +290,7 @@ impl<'a> State<'a> {
 }
 
 /// A processor that is being built. It writes to `to`, unless a repartition ends it.
+#[derive(Clone)]
 struct Draft {
     name: ProcessorName,
     deployment: Deployment,
@@ -338,6 +349,23 @@ impl Draft {
         draft.deployment.from = start;
         draft.deployment.max_future_ms = max_future_ms(pipeline, 0);
         draft
+    }
+
+    /// A copy for each topic of `from`, if it reads those. The order of the file makes no difference.
+    fn for_each_source(self, pipeline: &Pipeline) -> Vec<Draft> {
+        let mut topics = Vec::from_iter(pipeline.sources());
+        if topics.len() == 1 || self.stage.is_repartitioned() {
+            return vec![self];
+        }
+        topics.sort();
+
+        let copy = |(number, topic): (usize, &TopicName)| {
+            let mut draft = self.clone();
+            draft.name = processor_name(pipeline, &format!("{SOURCE}.{number}"));
+            draft.deployment.input = topic.clone();
+            draft
+        };
+        (1..).zip(topics).map(copy).collect()
     }
 
     fn push(&mut self, index: u16, action: Action) {

@@ -44,6 +44,8 @@ pub const FILE_BYTES_MAX: usize = 256 << 10;
 pub const PIPELINES_MAX: usize = 100;
 /// The most topics that a file declares, and the most schemas.
 pub const TOPICS_MAX: usize = 1000;
+/// The most topics in `from`.
+pub const SOURCES_MAX: usize = 16;
 /// The most steps in a pipeline.
 pub const STEPS_MAX: usize = 100;
 /// The most fields of an object, or items of a list, that a step names.
@@ -77,7 +79,8 @@ pub struct Pipeline {
     /// their comments, without the indentation. If those cannot stand alone, as with JSON or an anchor elsewhere in the
     /// file, it is the same content as YAML without comments.
     pub text: String,
-    pub(crate) from: Located<TopicName>,
+    /// At least one topic, each once.
+    pub(crate) from: Vec<Located<TopicName>>,
     pub(crate) to: Located<TopicName>,
     pub(crate) output_subject: Option<String>,
     pub(crate) start: Start,
@@ -130,9 +133,15 @@ impl Pipeline {
         reader.finish(pipeline)
     }
 
+    /// The first topic of `from`.
     #[must_use]
     pub fn from(&self) -> &TopicName {
-        &self.from.value
+        &self.from[0].value
+    }
+
+    /// All topics of `from`, in the order of the file.
+    pub fn sources(&self) -> impl Iterator<Item = &TopicName> {
+        self.from.iter().map(|topic| &topic.value)
     }
 
     #[must_use]

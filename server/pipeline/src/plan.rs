@@ -98,7 +98,7 @@ impl Findings {
     }
 
     fn compare_input(&mut self, old: &Outline<'_>, new: &Outline<'_>) {
-        let from = change("`from`", old.first.input.as_str(), new.first.input.as_str());
+        let from = change("`from`", &old.from, &new.from);
         let time = expression_change("`time`", old.time, new.time);
         if old.states.is_empty() {
             self.losses

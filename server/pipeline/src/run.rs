@@ -132,6 +132,7 @@ impl List<'_> {
         // In a repartition topic, only the key may decide.
         let keeps_partitions = stage.writes_as.is_none();
         let mut chain = Chain::new(self.time, self.steps, keeps_partitions, self.begins_in_table, resources)?;
+        chain.topic = input.to_string();
         chain.key_decoder = key_decoder;
         if stage.keeps_keyless {
             chain.keep_keyless();
@@ -157,9 +158,17 @@ pub fn steps_of(time: Option<&str>, steps: &[Step], resources: &mut dyn Resource
     Ok(Box::new(Chain::new(time, steps, true, false, resources)?))
 }
 
-/// Like [`steps_of`], for steps that follow `table`.
-pub(crate) fn steps_in_table(steps: &[Step], resources: &mut dyn Resources) -> Result<Box<dyn Steps>, String> {
-    Ok(Box::new(Chain::new(None, steps, true, true, resources)?))
+/// Like [`steps_of`], for the records of one topic. With `is_in_table`, the steps follow `table`.
+pub(crate) fn steps_on(
+    topic: &TopicName,
+    time: Option<&str>,
+    steps: &[Step],
+    is_in_table: bool,
+    resources: &mut dyn Resources,
+) -> Result<Box<dyn Steps>, String> {
+    let mut chain = Chain::new(time, steps, true, is_in_table, resources)?;
+    chain.topic = topic.to_string();
+    Ok(Box::new(chain))
 }
 
 /// The plugin of the step with state. `None` if that is a module, or if there is no such step.

@@ -63,6 +63,8 @@ pub struct PipelineDraft {
     pub stored: Option<Arc<StoredPipeline>>,
     /// Without any, the latest records of `from` are tried.
     pub records: Vec<TopicRecord>,
+    /// The topic of each record. The default is the first of `from`.
+    pub topics: Vec<Option<String>>,
 }
 
 impl Plugins {
@@ -78,6 +80,7 @@ impl Plugins {
     ) -> Result<Preview, Error> {
         let plugins = self.clone();
         let mut records = std::mem::take(&mut draft.records);
+        let topics = std::mem::take(&mut draft.topics);
         let author = caller.clone();
         let (checked, turn) = blocking(move || (draft.check(&plugins, &author), turn)).await?;
         let CheckedDraft {
@@ -113,9 +116,10 @@ impl Plugins {
             until: Instant::now() + READ_TIME_MAX,
             warnings: Vec::new(),
         };
-        let input = match records.is_empty() {
-            true => latest(reader.read(pipeline.from(), INPUT).await?.samples),
-            false => Sample::numbered(records),
+        let input = if records.is_empty() {
+            reader.read_input(&pipeline).await?
+        } else {
+            given_samples(&pipeline, records, topics)?
         };
         if moves_secret {
             let warning = "a preview gives a hidden secret only to the module that has it now; write the value itself to try the steps";
@@ -160,6 +164,20 @@ impl Plugins {
         preview.warnings.extend(warnings);
         Ok(preview)
     }
+}
+
+fn given_samples(
+    pipeline: &Pipeline,
+    records: Vec<TopicRecord>,
+    topics: Vec<Option<String>>,
+) -> Result<Vec<Sample>, Error> {
+    let mut samples = Sample::numbered(records);
+    for (sample, topic) in samples.iter_mut().zip(topics) {
+        let Some(topic) = topic else { continue };
+        let source = pipeline.sources().position(|source| source.as_str() == topic);
+        sample.source = source.ok_or_else(|| Error::field("records", "the `topic` of a record must be in `from`"))?;
+    }
+    Ok(samples)
 }
 
 /// Gives the stages the form of keys that a new pipeline would store. Returns whether those are [typed](typed_keys).
@@ -284,6 +302,26 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// The latest records of each topic in `from`, so that a busy one does not hide the others.
+    async fn read_input(&mut self, pipeline: &Pipeline) -> Result<Vec<Sample>, Error> {
+        let count = pipeline.sources().count();
+        let mut merged = Vec::new();
+        for (source, topic) in pipeline.sources().enumerate() {
+            let mut samples = latest(self.read(topic, INPUT).await?.samples);
+            samples.drain(..samples.len().saturating_sub(INPUT_RECORDS_MAX / count));
+
+            // Each topic keeps its order.
+            let mut time = Timestamp::default();
+            for sample in samples {
+                time = time.max(sample.record.timestamp);
+                merged.push((time, Sample { source, ..sample }));
+            }
+        }
+
+        merged.sort_by_key(|(time, _)| *time);
+        Ok(merged.into_iter().map(|(_, sample)| sample).collect())
+    }
+
     async fn read_others(&mut self, compiled: &Compiled) -> Result<BTreeMap<TopicName, Vec<Sample>>, Error> {
         let mut starts: BTreeMap<TopicName, Start> = BTreeMap::new();
         for (_, stage) in &compiled.stages {
@@ -461,6 +499,7 @@ pub(crate) fn sample(partition: PartitionIndex, record: Record) -> Sample {
         value: header.value,
     });
     Sample {
+        source: 0,
         partition,
         offset: record.offset,
         record: TopicRecord {

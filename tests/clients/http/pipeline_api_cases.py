@@ -500,6 +500,34 @@ def a_preview_shows_the_headers_that_a_step_sets():
 
 
 @case
+def a_pipeline_reads_several_topics():
+    name, web, app = new_name(), topic(2), topic(3)
+    write(web, [{"key": "ada", "value": 1}] * 2)
+    write(app, [{"key": "ada", "value": 10}, {"key": "ada", "value": 0}])
+    TOPICS.append(output := f"{name}-out")
+    fields = {"total": "sum(value.n)", "topics": "count_distinct(value.from)"}
+    session = {"aggregate": {"window": {"type": "session", "gap": "1h"}, "emit": "final", "fields": fields}}
+    wanted = {"from": [web, app], "steps": [{"filter": "value > 0"}, {"map": {"n": "value", "from": "topic"}}, session], "to": output}
+    expected, path = {"total": 12, "topics": 2}, f"/api/v1/pipelines/{name}"
+
+    assert shown(preview(json.dumps(wanted))["steps"][-1]["records"]) == [("ada", expected)]
+    given = preview(json.dumps(wanted), records=[{"topic": app, "key": "a", "value": "1"}])
+    assert shown(given["steps"][1]["records"]) == [("a", {"n": 1, "from": app})]
+
+    call("PUT", path, wanted, ok=201)
+    try:
+        call("POST", f"{path}/close-windows", {}, ok=200)
+        status = settled(name)
+        assert [row["value"] for row in read(output)["records"]] == [expected]
+        assert (status["from"], status["inputs"]) == (web, [web, app])
+        assert [(step["received"], step["passed"]) for step in status["steps"]] == [(4, 3), (3, 3), (3, 1)], status
+        assert call("PUT", f"{path}?dry_run=true", {**wanted, "from": [app, web]}, ok=200).json["needs_replay"] is False
+        assert call("PUT", f"{path}?dry_run=true", {**wanted, "from": web}, ok=200).json["needs_replay"] is True
+    finally:
+        call("DELETE", path, ok=204)
+
+
+@case
 def a_preview_shows_the_records_after_each_step_and_changes_nothing():
     name, kept = new_name(), {"retention.ms": "-1"}
     orders, users, rates = topic(2, **kept), topic(2, **{"cleanup.policy": "compact"}), topic(3, **kept)

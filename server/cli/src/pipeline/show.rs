@@ -90,7 +90,13 @@ pub(super) fn pipelines(rows: &[PipelineSummary]) -> Table<'_, PipelineSummary> 
         .column("NAME", |row| &row.name)
         .column("STATE", |row| api_name(&row.state))
         .column("VERSION", |row| row.version)
-        .column("FROM", |row| &row.from)
+        .column("FROM", |row| {
+            if row.inputs.is_empty() {
+                row.from.clone()
+            } else {
+                row.inputs.join(",")
+            }
+        })
         .column("TO", |row| &row.to)
         .column("STEPS", |row| row.steps)
         .column("LAG", |row| lag(row.lag, row.lag_is_exact))

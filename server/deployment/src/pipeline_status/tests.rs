@@ -72,6 +72,7 @@ fn status() -> PipelineStatus {
     let writer = Writer {
         processor: ProcessorName::new("p.source").unwrap(),
         input: topic("in"),
+        side: None,
     };
     let count = Stage {
         source: Source::Repartition {
@@ -98,6 +99,7 @@ fn status() -> PipelineStatus {
         topics: Vec::new(),
     };
     let record = StoredPipeline {
+        more_inputs: Vec::new(),
         version: 1,
         text: String::new(),
         secrets: Default::default(),

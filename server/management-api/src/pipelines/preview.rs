@@ -54,6 +54,8 @@ pub(crate) struct PreviewRequest {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PreviewInput {
+    /// For a pipeline with several inputs: one of them. The default is the first.
+    topic: Option<String>,
     key: Option<String>,
     /// The text of the value, such as `{"total":5}`. Null is a tombstone.
     value: Option<String>,
@@ -195,6 +197,7 @@ impl PreviewRequest {
         for (path, digest) in known.into_iter().chain(self.modules) {
             modules.insert(path, parsed("modules", digest.parse::<Digest>())?);
         }
+        let topics = self.records.iter().map(|record| record.topic.clone()).collect();
         let records = PreviewInput::read_all(self.records)?;
         Ok(PipelineDraft {
             name: self.name,
@@ -202,6 +205,7 @@ impl PreviewRequest {
             modules,
             stored,
             records,
+            topics,
         })
     }
 }

@@ -27,6 +27,7 @@ pub(super) fn show_summary(status: &pipeline_status::PipelineStatus) -> Pipeline
         lag: status.lag().map(|lag| lag.records),
         lag_is_exact: status.lag().is_some_and(|lag| lag.is_exact),
         from: record.from.to_string(),
+        inputs: record.inputs().map(ToString::to_string).collect(),
         to: record.to.to_string(),
         guarantee: record.guarantee.into(),
         steps: record.steps.len(),
@@ -150,6 +151,7 @@ pub(crate) async fn status(
         lag: found.lag().map(|lag| lag.records),
         lag_is_exact: found.lag().is_some_and(|lag| lag.is_exact),
         from: record.from.to_string(),
+        inputs: record.inputs().map(ToString::to_string).collect(),
         to: record.to.to_string(),
         guarantee: record.guarantee.into(),
         owner: found

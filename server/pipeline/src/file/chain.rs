@@ -178,7 +178,7 @@ impl Pipeline {
     /// `from`, then the topics of lookups and joins.
     pub(crate) fn inputs(&self) -> impl Iterator<Item = &Located<TopicName>> {
         let readers = self.steps.iter().filter(|step| !step.is_route());
-        std::iter::once(&self.from).chain(readers.flat_map(|step| &step.topics))
+        self.from.iter().chain(readers.flat_map(|step| &step.topics))
     }
 
     /// `to`, then the topics of routes, then the late topic.

@@ -6,13 +6,13 @@ use deployment::allowance::Allowance;
 use deployment::records::{From as Start, Guarantee};
 use model::TopicName;
 
-use super::chain::MaxFuture;
+use super::chain::{Located, MaxFuture};
 use super::error::brief;
 use super::expressions::Role;
 use super::reader::{DURATION_MS_MAX, Fields, Reader};
 use super::step::TOPIC_SCOPE;
-use super::{FIELDS_MAX, File, PIPELINES_MAX, Pipeline, TOPICS_MAX, TopicSpec, rules, text};
-use crate::yaml::{Entry, Node, Position};
+use super::{FIELDS_MAX, File, PIPELINES_MAX, Pipeline, SOURCES_MAX, TOPICS_MAX, TopicSpec, rules, text};
+use crate::yaml::{Entry, Node, Position, Value};
 
 /// Editors find the schema of a JSON file in `$schema`.
 pub(super) const FILE_FIELDS: &[&str] = &["topics", "schemas", "pipelines", "$schema"];
@@ -167,7 +167,7 @@ impl Reader<'_> {
     fn pipeline(&mut self, name: &str, node: &Node, text: String) -> Option<Pipeline> {
         let fields = self.fields(node, "a pipeline", PIPELINE_FIELDS)?;
         (self.scope, self.follows_wasm) = (TOPIC_SCOPE, false);
-        let from = self.required(&fields, "from").and_then(|entry| self.topic(entry));
+        let from = self.required(&fields, "from").and_then(|entry| self.sources(entry));
         let to = self.required(&fields, "to").and_then(|entry| self.topic(entry));
         let output_subject = fields.get("output_subject").and_then(|entry| self.text(entry));
         let start = fields.get("start").and_then(|entry| self.start(entry));
@@ -201,6 +201,33 @@ impl Reader<'_> {
             self.add(error);
         }
         Some(pipeline)
+    }
+
+    /// A topic, or a list of them.
+    fn sources(&mut self, entry: &Entry) -> Option<Vec<Located<TopicName>>> {
+        if !matches!(entry.value.value, Value::List(_)) {
+            return Some(vec![self.topic(entry)?]);
+        }
+
+        let items = self.items(&entry.value, "`from`", SOURCES_MAX)?;
+        if items.is_empty() {
+            return self.fail(entry.value.at, "`from` needs at least one topic");
+        }
+
+        let mut topics: Vec<Located<TopicName>> = Vec::new();
+        for item in items {
+            let topic = self.topic(&Entry {
+                name: entry.name.clone(),
+                is_quoted: entry.is_quoted,
+                at: entry.at,
+                value: item.clone(),
+            })?;
+            if topics.iter().any(|earlier| earlier.value == topic.value) {
+                return self.fail(topic.at, format!("`from` already has `{}`", topic.value));
+            }
+            topics.push(topic);
+        }
+        Some(topics)
     }
 
     fn start(&mut self, entry: &Entry) -> Option<Start> {

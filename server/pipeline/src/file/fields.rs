@@ -15,7 +15,7 @@ use crate::yaml::Position;
 pub use expression::nearest;
 
 /// A chain of fields, such as `value.customer.name`.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldUse {
     pub path: ValuePath,
     at: Position,
@@ -36,7 +36,7 @@ pub struct KeyUse {
     at: Position,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum KeyUseKind {
     Text,
     /// The fields of an aggregate read `key_json`.
@@ -74,12 +74,17 @@ impl Pipeline {
         let (mut uses, mut is_stored) = (Vec::new(), true);
         let mut add_at = |at, topic: &TopicName, kind| {
             let topic = topic.clone();
+            // What a step does to the keys of `from`, it does to those of each of its topics.
+            if topic == *self.from() && kind != KeyUseKind::JoinedRight {
+                let others = self.sources().skip(1).cloned();
+                uses.extend(others.map(|topic| KeyUse { topic, kind, at }));
+            }
             uses.push(KeyUse { topic, kind, at });
         };
         let mut of_time = Uses::default();
         self.time.iter().for_each(|it| add_source(it, &mut of_time));
         if of_time.has_key {
-            add_at(self.from.at, self.from(), KeyUseKind::Text);
+            add_at(self.from[0].at, self.from(), KeyUseKind::Text);
         }
         for step in &self.steps {
             let mut add = |topic: &TopicName, kind| add_at(step.at, topic, kind);
@@ -128,7 +133,10 @@ impl Pipeline {
     pub fn input_fields(&self) -> Vec<FieldUse> {
         let (mut uses, mut added, mut read) = (Vec::new(), BTreeSet::new(), Uses::default());
         self.time.iter().for_each(|it| add_source(it, &mut read));
-        uses.extend(read.paths.drain(..).map(|path| FieldUse { path, at: self.from.at }));
+        uses.extend(read.paths.drain(..).map(|path| FieldUse {
+            path,
+            at: self.from[0].at,
+        }));
         for step in &self.steps {
             let new_fields = add_step(&step.body, &mut read);
             let of_input = read

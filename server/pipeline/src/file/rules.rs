@@ -171,7 +171,7 @@ pub(super) fn between_pipelines(pipelines: &[Pipeline]) -> Vec<FileError> {
             Body::Join(join) => Some(&join.topic),
             _ => None,
         });
-        for topic in joins.chain([pipeline.from()]) {
+        for topic in joins.chain(pipeline.sources()) {
             readers.entry(topic).or_default().push(index);
         }
     }

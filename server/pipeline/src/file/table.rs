@@ -122,7 +122,7 @@ impl Pipeline {
     #[must_use]
     pub fn compaction_warnings(&self) -> Vec<CompactionWarning> {
         let mut warnings = Vec::new();
-        for topic in [self.from()] {
+        for topic in self.sources() {
             let text = self.takes_rows_for_events(topic);
             warnings.extend(text.map(|text| CompactionWarning {
                 topic: topic.clone(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use deployment::stage::{Action, RowFormat, RowTarget, Source, Stage, StateAction, StateStep};
+use deployment::stage::{Action, RowFormat, RowTarget, Source, Stage, StateAction, StateStep, Writer};
 use deployment::{Deployment, ProcessorName};
 use plugin::script::LINES_ABOVE;
 
@@ -13,7 +13,9 @@ use crate::file::summary::{of_action, of_template};
 const RECORD_TIME: &str = "timestamp";
 
 pub(super) struct Outline<'a> {
-    /// The stage that reads `from`.
+    /// Its topics, sorted.
+    pub(super) from: String,
+    /// The stage that reads the first of them.
     pub(super) first: &'a Deployment,
     /// The stage that writes to `to`.
     pub(super) last: &'a Deployment,
@@ -50,12 +52,19 @@ pub(super) struct Stateless<'a> {
 impl<'a> Outline<'a> {
     /// `None` if the stages do not form a chain.
     pub(super) fn of(stages: &'a [(ProcessorName, Deployment)]) -> Option<Self> {
+        let right_sides = right_sides(stages);
         let stages = stages.iter().map(|(_, it)| Some((it, it.stage.as_ref()?)));
         let stages: Vec<(&'a Deployment, &'a Stage)> = stages.collect::<Option<_>>()?;
-        let is_right = |stage: &Stage| stage.writes_as == Some(1);
-        let mut all = stages.iter().copied();
-        let (first, mut stage) = all.find(|&(_, stage)| time(stage).is_some() && !is_right(stage))?;
+        let is_right = |stage: &Stage| right_sides.iter().any(|right| std::ptr::eq(*right, stage));
+
+        // The stages of several inputs have the same steps.
+        let mut sources = stages.clone();
+        sources.retain(|&(_, stage)| time(stage).is_some() && !is_right(stage));
+        sources.sort_by_key(|&(deployment, _)| &deployment.input);
+        let (first, mut stage) = *sources.first()?;
+
         let mut outline = Outline {
+            from: Vec::from_iter(sources.iter().map(|(deployment, _)| deployment.input.as_str())).join(" and "),
             first,
             last: first,
             time: time(stage)?,
@@ -182,6 +191,23 @@ impl Stateless<'_> {
 pub(super) fn is_same_config(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
     let mut names = one.keys().chain(other.keys());
     names.all(|name| name == LINES_ABOVE || one.get(name) == other.get(name))
+}
+
+/// The stages that read the topic of a join.
+fn right_sides(stages: &[(ProcessorName, Deployment)]) -> Vec<&Stage> {
+    let mut names = Vec::new();
+    for stage in stages.iter().flat_map(|(_, deployment)| &deployment.stage) {
+        if let Source::Repartition { writers, .. } = &stage.source {
+            let right = writers
+                .iter()
+                .zip(Writer::sides(writers))
+                .filter(|(_, side)| *side == 1);
+            names.extend(right.map(|(writer, _)| &writer.processor));
+        }
+    }
+
+    let found = stages.iter().filter(|(name, _)| names.contains(&name));
+    found.flat_map(|(_, deployment)| &deployment.stage).collect()
 }
 
 /// The expression for the event time. `None` if the stage reads a repartition topic.

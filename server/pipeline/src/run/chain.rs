@@ -32,6 +32,8 @@ use super::{Resources, record_of, window_of};
 const BUFFER_BYTES: usize = 16 << 10;
 
 pub(super) struct Chain {
+    /// The value of the variable `topic`.
+    pub(super) topic: String,
     time: Option<Expression>,
     first: Vec<Step>,
     /// Each module, and the steps that follow it.
@@ -73,6 +75,7 @@ impl Chain {
             }
         }
         Ok(Chain {
+            topic: String::new(),
             time,
             first,
             modules,
@@ -122,6 +125,7 @@ impl Chain {
             let key = Payload::decoded(unquoted.as_deref().or(row.key()), decoded);
             let value = Payload::new(row.value());
             let mut record = record_of(&row, &key, &value, &headers);
+            record.topic = &self.topic;
             record.partition = batch.partition();
             let budget = Budget::for_bytes(record.size_bytes());
             run.begin(origin);
@@ -174,7 +178,7 @@ impl Chain {
         for (module, steps) in &mut self.modules {
             let results = run.call(module)?;
             for of_origin in results.chunk_by(|left, right| left.origin == right.origin) {
-                run.resume(of_origin, steps, self.keeps_partitions)?;
+                run.resume(of_origin, steps, &self.topic, self.keeps_partitions)?;
             }
         }
         for row in &mut run.rows {
@@ -513,7 +517,13 @@ impl<'a> Run<'a> {
     }
 
     /// Takes a module's results for one row through the steps that follow it.
-    fn resume(&mut self, results: &[OutputRow], steps: &[Step], keeps_partitions: bool) -> Result<(), ColumnsError> {
+    fn resume(
+        &mut self,
+        results: &[OutputRow],
+        steps: &[Step],
+        topic: &str,
+        keeps_partitions: bool,
+    ) -> Result<(), ColumnsError> {
         let (batch, origin) = (self.batch, origin_of(&results[0]));
         let (row, budget) = (
             batch.row(origin as usize),
@@ -535,6 +545,7 @@ impl<'a> Run<'a> {
             let key = Payload::decoded(unquoted.as_deref().or(result.key.as_deref()), key_json.as_deref());
             let value = Payload::new(result.value.as_deref());
             let record = Record {
+                topic,
                 partition: batch.partition(),
                 timestamp: result.timestamp.unwrap_or(row.timestamp()),
                 // The module may have dropped the headers.

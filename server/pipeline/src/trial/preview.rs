@@ -16,7 +16,7 @@ use streams::trial::TrialError;
 
 use super::{Environment, TopicRecord, TrialSettings, opened, stores_typed_keys};
 use crate::file::{FileError, Pipeline, ROUTES_MAX, StepInfo, distinct};
-use crate::run::{steps_in_table, steps_of, table};
+use crate::run::{steps_on, table};
 
 /// The most records in one list of a preview.
 pub const RECORDS_MAX: usize = 1_000;
@@ -42,6 +42,8 @@ pub struct Sources {
 /// A record with its place, or with that of the record which it was made of.
 #[derive(Clone, Debug)]
 pub struct Sample {
+    /// In the input: the index of its topic in `from`.
+    pub source: usize,
     pub partition: PartitionIndex,
     pub offset: Offset,
     pub record: TopicRecord,
@@ -159,6 +161,7 @@ impl Sample {
     /// The records as those of a new partition.
     pub fn numbered(records: impl IntoIterator<Item = TopicRecord>) -> Vec<Sample> {
         let sample = |(offset, record): (i64, TopicRecord)| Sample {
+            source: 0,
             partition: PartitionIndex::new(0),
             offset: Offset::new(offset),
             record,
@@ -231,26 +234,34 @@ impl Run<'_> {
         resources.settings.logs = Arc::clone(&self.logs);
         let (events, _) = crate::file::table::split(&self.pipeline.steps);
         let is_in_table = usize::from(index) >= events.len();
-        let started = if is_in_table && !step.action.begins_table() {
-            steps_in_table(std::slice::from_ref(step), &mut resources)
-        } else {
-            steps_of(time, std::slice::from_ref(step), &mut resources)
-        };
+        let follows_table = is_in_table && !step.action.begins_table();
 
-        let mut flow = self.without_state(&mut *started.map_err(Halt::Start)?, samples, is_in_table)?;
+        let mut by_source = Vec::new();
+        for topic in self.pipeline.sources() {
+            let started = steps_on(topic, time, std::slice::from_ref(step), follows_table, &mut resources);
+            by_source.push(started.map_err(Halt::Start)?);
+        }
+
+        let mut flow = self.without_state(&mut by_source, samples, is_in_table)?;
         if is_in_table {
             drop_needless_tombstones(&mut flow.passed);
         }
         Ok(flow)
     }
 
-    fn without_state(&mut self, steps: &mut dyn Steps, samples: &[Sample], is_in_table: bool) -> Result<Flow, Halt> {
+    fn without_state(
+        &mut self,
+        by_source: &mut [Box<dyn Steps>],
+        samples: &[Sample],
+        is_in_table: bool,
+    ) -> Result<Flow, Halt> {
         let mut flow = Flow::default();
-        for siblings in samples.chunk_by(|one, next| (one.partition, one.offset) == (next.partition, next.offset)) {
+        let place = |sample: &Sample| (sample.source, sample.partition, sample.offset);
+        for siblings in samples.chunk_by(|one, next| place(one) == place(next)) {
             let before = flow.passed.len();
             for sample in siblings {
                 self.logs.note(Event::NextRecord);
-                match apply(steps, sample)? {
+                match apply(&mut *by_source[sample.source], sample)? {
                     Ok(made) => {
                         made.iter().try_for_each(|it| self.count(&it.record))?;
                         flow.passed.extend(made);
@@ -290,9 +301,11 @@ impl Run<'_> {
             (stage.after, stage.writes_as) = (Vec::new(), None);
         }
         write_joined_rows(&mut stages);
+        let of_source = |index| Vec::from_iter(sources.input.iter().filter(|sample| sample.source == index).cloned());
+        let by_source = Vec::from_iter((0..pipeline.sources().count()).map(of_source));
         let mut inputs: BTreeMap<&TopicName, &Vec<Sample>> = sources.others.iter().collect();
         inputs.retain(|topic, _| stages.iter().any(|(_, it)| it.input == **topic));
-        inputs.insert(pipeline.from(), &sources.input);
+        inputs.extend(pipeline.sources().zip(&by_source));
 
         // A partition without a sample needs no task.
         let partitions_of = |samples: &[Sample]| distinct(samples.iter().map(|it| it.partition));
@@ -394,6 +407,7 @@ fn apply(steps: &mut dyn Steps, sample: &Sample) -> Result<Result<Vec<Sample>, S
         Err(failure) => return Err(Halt::Run(failure.to_string())),
     };
     let made = |row: OutputRow| Sample {
+        source: sample.source,
         partition,
         offset,
         record: TopicRecord {

@@ -9,6 +9,7 @@ mod naive;
 mod properties;
 mod shapes;
 mod sorting;
+mod sources;
 mod tables;
 
 use bytes::Bytes;

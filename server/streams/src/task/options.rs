@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use deployment::Deployment;
 use deployment::operation::{FieldError, Operation, TimeSource};
-use deployment::stage::{Source, Stage, StateAction};
+use deployment::stage::{Source, Stage, StateAction, Writer};
 use model::{Offset, PartitionIndex};
 
 use crate::changelog::TaskEpoch;
@@ -277,7 +277,7 @@ impl TaskOptions {
     fn check_stage(&self, stage: &Stage) -> Result<(), FieldError> {
         let (inputs, has_front) = match &stage.source {
             Source::Topic { .. } => (1, true),
-            Source::Repartition { writers, .. } => (writers.len(), false),
+            Source::Repartition { writers, .. } => (Writer::sides(writers).max().map_or(0, |side| side + 1), false),
         };
         let fits_operation = match stage.state.as_ref().map(|state| &state.action) {
             None => has_front && stage.after.is_empty() && self.definition == Definition::Transform,

@@ -77,6 +77,7 @@ pub(crate) fn repartition(stages: &mut Stages, count: usize, name: &str, order: 
         writers.push(Writer {
             processor: processor.clone(),
             input: writer.input.clone(),
+            side: None,
         });
     }
     let reader = deployment(name, Source::Repartition { writers, order });

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bytes::Bytes;
+use deployment::stage::{Order, Source};
 use model::{PartitionIndex, Timestamp, TopicName};
 use pipeline::compile::Compiled;
 use pipeline::trial::{Environment, TopicRecord, TrialSettings, opened};
@@ -125,9 +126,11 @@ impl Runner {
                 trial.push(topic, None, record)?;
             }
         }
-        // Each side of a join waits for the other one until that is silent.
-        let has_join = stages.iter().any(|(_, it)| it.operation.join.is_some());
-        trial.wait(if has_join { SILENT_AFTER } else { Duration::ZERO })?;
+        // Each input, and each side of a join, waits for the others until they are silent.
+        let merges_by_time = stages.iter().flat_map(|(_, deployment)| &deployment.stage).any(|stage| {
+            matches!(&stage.source, Source::Repartition { writers, order } if writers.len() > 1 && *order != Order::Arrival)
+        });
+        trial.wait(if merges_by_time { SILENT_AFTER } else { Duration::ZERO })?;
         if step.ends_input {
             trial.finish()?;
         }
@@ -238,6 +241,12 @@ pipelines:
     steps:
       - join: { topic: payments, kind: left, after: 1m, as: payment }
     to: paid
+  unique:
+    from: [web, app]
+    steps:
+      - map: { from: topic }
+      - dedupe: { by: key, within: 1m }
+    to: unique
 ";
 
     /// The report of a test, or the error in its text.
@@ -310,6 +319,13 @@ pipelines:
             paid(6, 5).starts_with("step 2 of 3"),
             "the results of one key have an order"
         );
+    }
+
+    #[test]
+    fn a_record_goes_to_the_first_input_unless_it_names_another() {
+        let steps = "{ send: [{ key: a, value: 1 }], expect: [{ value: { from: web } }] }, \
+            { send: [{ topic: app, key: a, value: 1 }, { topic: app, key: b, value: 1 }], expect: [{ key: b }] }";
+        assert_eq!(outcome(&format!("pipeline: unique, steps: [{steps}]")), "");
     }
 
     #[test]

@@ -185,6 +185,7 @@ impl Candidate {
             modules: modules.collect(),
             script_lines,
             from: parsed.from().clone(),
+            more_inputs: parsed.sources().skip(1).cloned().collect(),
             to: parsed.to().clone(),
             guarantee: parsed.guarantee(),
             steps: steps.collect(),

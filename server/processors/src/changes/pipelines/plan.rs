@@ -136,6 +136,10 @@ impl<'a> Planner<'a> {
             let detail = format!("pipeline {name} cannot run beside a broker of an earlier release: {reason}");
             return Err(Error::new(Refusal::OutdatedBrokers, detail));
         }
+        if !candidate.record.more_inputs.is_empty() {
+            let part = "pipelines with several topics in `from`".to_owned();
+            releases::refuse_if_outdated(self.plugins, Unsupported::PipelinePart(part))?;
+        }
         if !candidate.scripts.new.is_empty() {
             releases::refuse_if_outdated(self.plugins, Unsupported::Script)?;
         }
@@ -205,17 +209,16 @@ impl<'a> Planner<'a> {
             .first()
             .is_some_and(|(_, stage)| stage.from == From::Latest)
         {
-            let from = &record.from;
-            warnings.push(format!(
-                "with `start: latest`, the replay skips all records that {from} has now"
-            ));
+            let skipped = |from| format!("with `start: latest`, the replay skips all records that {from} has now");
+            warnings.extend(record.inputs().map(skipped));
             return Ok(warnings);
         }
-        if self.offsets(&record.from).await?.iter().any(|it| it.start > 0) {
-            let from = &record.from;
-            warnings.push(format!(
-                "the first records of {from} are deleted, so the results of the replay lack them"
-            ));
+        for from in record.inputs() {
+            if self.offsets(from).await?.iter().any(|offsets| offsets.start > 0) {
+                warnings.push(format!(
+                    "the first records of {from} are deleted, so the results of the replay lack them"
+                ));
+            }
         }
         if self.offsets(&record.to).await?.iter().any(|it| !it.is_empty()) {
             let to = &record.to;

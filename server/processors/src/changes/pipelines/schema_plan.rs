@@ -97,13 +97,23 @@ impl Planner<'_> {
         } = candidate;
         // A JSON Schema may allow further properties, and a record may be another message of a Protobuf file.
         let is_complete = |it: &Schema| it.format() != Format::Json && it.messages().len() <= 1;
-        self.check_uses(
-            &Part::Value.subject(record.from.as_str()),
-            input_fields,
-            is_complete,
-            warnings,
-        )
-        .await?;
+
+        // A step can choose by `topic`, so a field need only be in one of several inputs.
+        let mut uses = input_fields.clone();
+        for topic in &record.more_inputs {
+            let schema = self.latest(&Part::Value.subject(topic.as_str())).await;
+            let outline = schema
+                .filter(|schema| is_complete(schema))
+                .and_then(|schema| schema.outline(None).ok());
+            uses.retain(|used| {
+                outline
+                    .as_ref()
+                    .is_some_and(|outline| unknown_field(outline, used).is_some())
+            });
+        }
+
+        self.check_uses(&Part::Value.subject(record.from.as_str()), &uses, is_complete, warnings)
+            .await?;
         let Some(output) = compiled.stages.iter().find_map(|it| it.1.output_schema.as_ref()) else {
             return Ok(());
         };

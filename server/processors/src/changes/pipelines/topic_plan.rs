@@ -127,8 +127,12 @@ impl Planner<'_> {
         candidate: &Candidate,
         declared: &mut [TopicChange],
     ) -> Result<(), Error> {
-        let input = self.shape(&candidate.record.from).await?;
-        let Some(input) = input.filter(|input| !input.has_time_limit()) else {
+        let mut inputs = Vec::new();
+        for topic in candidate.record.inputs() {
+            inputs.extend(self.shape(topic).await?);
+        }
+        let unlimited = inputs.into_iter().filter(|input| !input.has_time_limit());
+        let Some(input) = unlimited.max_by_key(Shape::has_long_segments) else {
             return Ok(());
         };
 
@@ -221,14 +225,13 @@ impl Shapes {
 
     /// Names the outputs that would delete the results of a loaded file at once.
     pub(super) fn retention_warnings(&self, candidate: &Candidate) -> Vec<String> {
-        let from = &candidate.record.from;
-        if self
-            .0
-            .get(from)
-            .is_none_or(|input| input.has_time_limit() || !input.has_long_segments())
-        {
+        let keeps_old_events = |topic: &&TopicName| {
+            let shape = self.0.get(*topic);
+            shape.is_some_and(|input| !input.has_time_limit() && input.has_long_segments())
+        };
+        let Some(from) = candidate.record.inputs().find(keeps_old_events) else {
             return Vec::new();
-        }
+        };
 
         let outputs = candidate.compiled.outputs.iter();
         let limited = outputs.filter(|topic| self.0.get(*topic).is_some_and(Shape::deletes_old_records));
@@ -248,13 +251,14 @@ impl Shapes {
         }
     }
 
-    /// The user's topic that the new topics of a stage resemble. A repartition topic is like the pipeline's input.
+    /// The user's topic that the new topics of a stage resemble. A repartition topic is like the input with the most partitions.
     fn model_for(&self, candidate: &Candidate, stage: &Deployment) -> Option<&Shape> {
-        let is_repartitioned = candidate.compiled.repartition_topics.contains(&stage.input);
-        self.0.get(match is_repartitioned {
-            true => &candidate.record.from,
-            false => &stage.input,
-        })
+        if !candidate.compiled.repartition_topics.contains(&stage.input) {
+            return self.0.get(&stage.input);
+        }
+
+        let inputs = candidate.record.inputs().filter_map(|topic| self.0.get(topic));
+        inputs.max_by_key(|input| input.partitions)
     }
 
     /// The missing topics. With `starts_over`, also those that are deleted for it.
@@ -265,8 +269,8 @@ impl Shapes {
             .iter()
             .filter_map(|topic| self.setting(topic, MESSAGE_BYTES_KEY));
         let largest = limits.filter_map(|limit| limit.parse::<i32>().ok()).max().unwrap_or(0);
-        let input = self.0.get(&candidate.record.from);
-        let may_get_history = input.is_some_and(|input| may_write_history(candidate, input));
+        let mut inputs = candidate.record.inputs().filter_map(|topic| self.0.get(topic));
+        let may_get_history = inputs.any(|input| may_write_history(candidate, input));
         let mut topics: Vec<NewTopic> = Vec::new();
         for (name, stage) in &compiled.stages {
             let mut wanted = Vec::new();

@@ -31,7 +31,7 @@ pub(super) const RECORD_BYTES: usize = 22;
 /// One task that writes to a repartition topic. In a tie of times, the lower one comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SourceId {
-    /// The right side of a join is the second writer.
+    /// The right side of a join is the last writer.
     pub writer: Reverse<u8>,
     pub partition: i32,
 }

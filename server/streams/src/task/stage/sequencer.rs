@@ -34,8 +34,10 @@ use crate::task::Limits;
 pub(super) struct Sequencer {
     /// By writer: its input, and the number of its partitions. That is 0 until the caller has told it.
     inputs: Vec<(TopicName, u32)>,
+    /// See [`Writer::sides`].
+    sides: Vec<usize>,
     order: Order,
-    /// Whether only the first writer moves stream time, as the stream of a stream-table join does.
+    /// Whether only the left side moves stream time, as the stream of a stream-table join does.
     follows_left: bool,
     sources: BTreeMap<SourceId, Source>,
     /// The end of all that has been read.
@@ -75,6 +77,7 @@ impl Sequencer {
     pub(super) fn new(writers: &[Writer], order: Order, follows_left: bool, start: Offset) -> Self {
         Sequencer {
             inputs: writers.iter().map(|writer| (writer.input.clone(), 0)).collect(),
+            sides: Writer::sides(writers).collect(),
             order,
             follows_left,
             sources: BTreeMap::new(),
@@ -169,7 +172,7 @@ impl Sequencer {
             );
             let parts = (row.key(), row.value(), row.timestamp());
             let released = ReleasedRow { time, offset, has_time };
-            releasing.push(id.writer_index(), released, parts, row.headers());
+            releasing.push(self.sides[id.writer_index()], released, parts, row.headers());
             self.lent.push((id, offset, carried));
             source.pop();
             match source.head().map(|(_, (next, _))| next) {
@@ -358,7 +361,7 @@ impl Sequencer {
 
     fn highest_time(&self) -> Option<Timestamp> {
         let sources = self.sources.iter();
-        let counted = sources.filter(|(id, _)| !self.follows_left || id.writer_index() == 0);
+        let counted = sources.filter(|(id, _)| !self.follows_left || self.sides[id.writer_index()] == 0);
         counted.map(|(_, source)| source.time).max().flatten()
     }
 
