@@ -52,7 +52,7 @@ pub(super) struct Draw {
 }
 
 impl Inputs {
-    /// With an edit, a record in the middle of each partition brings it to one time. That record reaches no state, and nothing else
+    /// With an edit, a record in the middle of each partition brings it to one time. That record has no key, and nothing else
     /// happens at its time. So the old version does all that is due before that time, and the new one the rest.
     pub(super) fn new(left: &Topic, right: Option<&Topic>, has_edit: bool) -> Self {
         let (mut logs, mut rests) = (Vec::new(), Vec::new());

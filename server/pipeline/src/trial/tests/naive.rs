@@ -138,7 +138,10 @@ impl Model {
             row.key.clone()
         };
         if !join.has_key && key.is_none() && keeps_keyless(join, true) {
-            return Some(row);
+            // Of the records that mark the time of an edit, only the first in the join's order is taken before the edit.
+            let precedes_edit = row.partition == 0 && row.number("id").is_none();
+            let carried = row.carried - i64::from(precedes_edit);
+            return Some(Row { carried, ..row });
         }
 
         self.outcome.dead_letters += usize::from(key.is_none());
