@@ -3978,8 +3978,11 @@ export interface components {
         PipelineStatus: {
             /** @description The reasons why results are missing or wrong. */
             faults: components["schemas"]["PipelineFault"][];
+            /** @description The first of `inputs`. */
             from: string;
             guarantee: components["schemas"]["ProcessorGuarantee"];
+            /** @description All topics of the pipeline's `from`. */
+            inputs?: string[];
             /**
              * Format: int64
              * @description The sum over its processors, or null if that is unknown. At 0, every step has had all records that were written before
@@ -4046,8 +4049,11 @@ export interface components {
         };
         /** @description A pipeline. Its fields are explained in `PipelineStatus`. */
         PipelineSummary: {
+            /** @description The first of `inputs`. */
             from: string;
             guarantee: components["schemas"]["ProcessorGuarantee"];
+            /** @description All topics of the pipeline's `from`. */
+            inputs?: string[];
             /** Format: int64 */
             lag: number | null;
             lag_is_exact: boolean;
@@ -4144,6 +4150,8 @@ export interface components {
              * @description The default is the current time.
              */
             timestamp_ms?: number | null;
+            /** @description For a pipeline with several inputs: one of them. The default is the first. */
+            topic?: string | null;
             /** @description The text of the value, such as `{"total":5}`. Null is a tombstone. */
             value?: string | null;
         };

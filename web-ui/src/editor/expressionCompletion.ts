@@ -9,6 +9,7 @@ const CHAIN = /[\w.]*(?:(?<=\.)\?[\w.]*)*$/;
 const TYPES_OF_VARIABLES: Record<string, string> = {
   key: "string",
   value_text: "string",
+  topic: "string",
   timestamp: "time",
   "window.start": "time",
   "window.end": "time",

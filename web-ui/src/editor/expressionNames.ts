@@ -8,6 +8,7 @@ export const VARIABLES = {
   headers: "map of texts",
   timestamp: "time",
   timestamp_ms: "number",
+  topic: "name of the input",
   partition: "number",
   offset: "number",
   size: "bytes of the record",

@@ -36,6 +36,11 @@ async function suggestions(marked: string, isAsked = true): Promise<string[]> {
 it.each([
   ["fr‸", "from", "filter"],
   ["from: o‸", "orders", "from"],
+  ["from: [logins, o‸]", "orders", "from"],
+  ["from:\n  - o‸", "orders", "from"],
+  ["time: to‸", "topic", "top"],
+  ["steps:\n  - table: { format: ‸ }", "debezium", "value"],
+  ["steps:\n  - sort: { g‸ }", "grace", "size"],
   ["steps:\n- fi‸", "filter", "from"],
   ["steps:\n- key: a\nt‸", "to", "filter"],
   ["steps: # all\n  - aggregate:\n\n# note\n      ‸", "window", "filter"],

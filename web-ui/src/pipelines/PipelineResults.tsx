@@ -19,7 +19,7 @@ import { searchSelector, type WindowResult } from "../processors/results";
 import { topSeriesOf } from "../processors/series";
 import { useRegistry } from "../schemas/queries";
 import { CloseWindowsButton } from "./CloseWindows";
-import { inputsOf, outputShape, shapingProcessor } from "./flow";
+import { outputShape, shapingProcessor } from "./flow";
 import { LargestKeys } from "./LargestKeys";
 import type { Status } from "./requests";
 import { ListItems, ResultRows } from "./ResultRows";
@@ -170,11 +170,9 @@ function KeysChart({ results, field, spansGaps }: { results: WindowResult[]; fie
   );
 }
 
-function reasonOf(status: Status, { emit }: Processor): string {
-  const { state, steps } = status;
-
+function reasonOf({ state, from, inputs = [from], steps }: Status, { emit }: Processor): string {
   if (state !== "running") return `The pipeline's state is “${state.replace("_", " ")}”.`;
-  if ((steps[0]?.received ?? 0) === 0) return `No record of ${inputsOf(status).join(" or ")} has reached a step.`;
+  if ((steps[0]?.received ?? 0) === 0) return `No record of ${inputs.join(" or ")} has reached a step.`;
   if (steps.some(({ kind, waiting }) => kind === "sort" && waiting)) return "A sorted record appears when its grace period has passed.";
   return `${emit === "final" ? "A result appears when its window closes. " : ""}The steps show where the records are.`;
 }

@@ -1,4 +1,4 @@
-// The drawing of a running pipeline, from its input at the top to its output. Other topics are at the side of their step.
+// The drawing of a running pipeline, from its inputs at the top to its output. Other topics are at the side of their step.
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type CSSProperties, useState } from "react";
@@ -10,7 +10,7 @@ import { processorStatsQuery } from "../processors/queries";
 import { Reason } from "../processors/Reason";
 import { StateBadge } from "../processors/StateBadge";
 import { CloseWindowsButton } from "./CloseWindows";
-import { type Inlet, inletsOf, inputsOf, titleOf } from "./flow";
+import { type Inlet, inletsOf, titleOf } from "./flow";
 import { NO_HISTORY, rateOf, withReading } from "./rates";
 import type { Stage, Status, Step } from "./requests";
 
@@ -27,12 +27,11 @@ const WAITS: Record<string, string> = {
 
 /** `at` is when the status arrived. */
 export function Steps({ status, at }: { status: Status; at: number }) {
-  const { name, to, steps, processors } = status;
+  const { name, from, inputs = [from], to, steps, processors } = status;
   const rates = useRates(status, at);
   const rateMax = Math.max(0, ...rates.map(({ sent }) => sent ?? 0));
   const stateful = useProcessorsWithState();
 
-  const inputs = inputsOf(status);
   const inlets = inletsOf(inputs, steps, processors);
   const arrow = (index: number) => <Arrow rates={rates[index]} rateMax={rateMax} inlet={inlets[index]} />;
 

@@ -18,3 +18,10 @@ it.each([
 ])("a table is fitted to the key %j with %s", (key, value, text) => {
   expect(fitted("  - table: {}\n", "sales", [{ key, value }])).toBe(text);
 });
+
+it.each(['{"op":"c","ts_ms":1,"after":{"price":2}}', '{"schema":{},"payload":{"op":"c","after":{"price":2}}}'])(
+  "a table is fitted to the row in the change event %s",
+  (value) => {
+    expect(fitted("  - table: {}\nvalue.total", "sales", [{ key: "1", value }])).toBe("  - table: { format: debezium }\nvalue.price");
+  },
+);

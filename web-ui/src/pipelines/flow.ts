@@ -98,7 +98,3 @@ export function outputShape(steps: Pick<Step, "kind">[], own: Shape): Shape {
 export function titleOf({ kind, name }: { kind: string; name?: string | null }): string {
   return name && name !== kind ? `${kind} ${name}` : kind;
 }
-
-export function inputsOf({ from }: { from: string }): string[] {
-  return [from];
-}

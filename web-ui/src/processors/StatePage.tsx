@@ -19,8 +19,11 @@ const MATCHES = [
 ] as const;
 
 export function StatePage() {
-  const { stores } = useProcessor();
-  return stores.length === 0 ? <Empty>This processor keeps no state.</Empty> : <Store />;
+  const { stores, pipeline } = useProcessor();
+  if (stores.length > 0) return <Store />;
+
+  // The records that wait in `sort` and the places of a table's rows cannot be queried.
+  return <Empty>{pipeline ? "This processor has no state to show." : "This processor keeps no state."}</Empty>;
 }
 
 function Store() {

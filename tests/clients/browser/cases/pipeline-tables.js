@@ -1,4 +1,4 @@
-// Pipelines whose results replace each other: tables, lists of `top`, and updates in the preview.
+// Pipelines with tables, `top`, `sort` or several inputs, in the editor and on their page.
 import assert from "node:assert/strict";
 import { editorText, pipelineEditor, setText } from "../editor.js";
 import { api, test } from "../fixtures.js";
@@ -39,6 +39,7 @@ to: ${name}-out
   await page.locator('[data-bar="SE"]').waitFor();
   await page.locator(`[data-step="3"] [data-tracker="${name}.join.rows"]`).getByText("lag 0").waitFor();
   await page.locator(`.steps > li:last-child [data-tracker="${name}.aggregate.rows"]`).waitFor();
+  await page.locator('[data-step="3"]').getByRole("link", { name: "State" }).waitFor();
   await check(page, "pipeline-table", page.locator('[data-step="1"] [data-rejected="1"]'));
 
   await write(orders, ["2", null], ["1", { customer: "ada", total: 12 }]);
@@ -72,6 +73,30 @@ journey("pipelines_the_top_ten_are_listed", async ({ open }) => {
   const prices = page.locator('[data-list="largest"] [data-field="price"]');
   await check(page, "pipeline-top", prices.nth(1));
   assert.deepEqual(await prices.allTextContents(), ["7", "5"]);
+  await remove(name);
+});
+
+test("pipelines_the_table_recipe_reads_change_events", async (browser) => {
+  const insertion = { before: null, after: { id: 1, shop: "north", price: 5 }, op: "c", ts_ms: 1 };
+  const page = await browser.page(`pipelines/-/new?recipe=table&topic=${await topicWith(['{"id":1}', insertion])}`);
+
+  await page.locator(`[data-sample="2"] [data-key="north"][data-value='{"rows":1,"total":5}']`).waitFor();
+});
+
+journey("pipelines_several_inputs_wait_in_a_sort", async ({ open }) => {
+  const name = unique("logins");
+  const inputs = [await topicWith(["ada", { device: 1 }]), await topicWith(["bo", { device: 2 }])];
+  await apply(name, `from: [${inputs.join(", ")}]\nsteps:\n  - set: { via: topic }\n  - sort: { grace: 1h }\nto: ${name}-out\n`);
+
+  const page = await open(`pipelines/${name}`);
+  for (const input of inputs) await page.locator(`[data-input="${input}"]`).getByText("lag 0").waitFor();
+  const sort = page.locator('[data-step="1"][data-received="2"]');
+  await check(page, "pipeline-inputs", sort.locator("[data-waiting]"));
+  assert.equal(await sort.getByRole("link", { name: "State" }).count(), 0);
+
+  await press(sort, "Close windows");
+  await save(page, "Close windows");
+  await page.locator('[data-results][data-windows="2"]').waitFor();
   await remove(name);
 });
 
