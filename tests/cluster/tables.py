@@ -216,6 +216,34 @@ def a_filtered_table_keeps_the_bytes_of_its_schema(cluster, admin):
 
 
 @scenario
+def a_row_is_deleted_if_its_output_refuses_the_new_value(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    apply(pipelines, "  copied: { from: orders, to: copied }")
+    register_text_field(cluster.brokers[0], "typed-value", "item")
+    for name, configs in (("small", {"max.message.bytes": "2000"}), ("typed", {}), ("packed", {})):
+        pipelines.api("POST", "topics", {"name": name, "partitions": 1, "configs": configs})
+    pipelines.command("wasm", "bind", "packed", "--value-serde", "json-binary-serde")
+
+    # The serde refuses what is not JSON.
+    for name, step, fields in (
+        ("small", "value", {}),
+        ("typed", 'size(value.item) < 9 ? value : {"item": 1}', {"output_subject": "typed-value"}),
+        ("packed", "size(value.item) < 9 ? value : bytes(value.item)", {}),
+    ):
+        pipelines.api("PUT", f"pipelines/{name}", {"from": "orders", "steps": [{"table": {}}, {"map": step}], "to": name, **fields})
+
+    def table(name):
+        records = pipelines.api("GET", f"topics/{name}/records?from=earliest&value_format=base64&key_format=text")["records"]
+        return {key for key, value in {record["key"]: record["value"] for record in records}.items() if value is not None}
+
+    good, bad = {"item": "tea"}, {"item": random.Random(1).randbytes(5000).hex()}
+    send(pipelines, "orders", [(1, good), (2, good), (1, bad), (2, bad), (2, good), (3, good)])
+    for name in ("small", "typed", "packed"):
+        pipelines.settle(name)
+        equal({"2", "3"}, table(name), f"the rows in {name}")
+
+
+@scenario
 def ids_and_groups_keep_their_types_for_a_key_serde(cluster, _admin):
     pipelines = on_nodes(cluster, 1)
     for topic in ("orders", "customers", "rows", "counts"):

@@ -41,6 +41,7 @@ mod pace;
 mod parts;
 mod queries;
 mod quotas;
+mod refused_rows;
 mod restore;
 mod rows;
 mod run;

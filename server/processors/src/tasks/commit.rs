@@ -24,6 +24,7 @@ use tracing::warn;
 use super::changelog;
 use super::dead_letters::{self, own_headers};
 use super::halt::Halt;
+use super::refused_rows;
 use super::restore::COMMIT_BYTES_MIN;
 use super::run::Job;
 use super::task_log::CommitError;
@@ -192,13 +193,25 @@ impl Job {
         let has_schema = results[0].output == 0 && self.outputs.encoder.is_some();
         let drafts = self.apply_plugins(topic, records, has_schema).await?;
 
+        let is_table = refused_rows::writes_table(&self.deployment);
         let mut accepted = Vec::with_capacity(results.len());
-        for (mut result, draft) in results.into_iter().zip(drafts) {
-            if let Some(misfit) = draft.misfit {
+        for (mut result, mut draft) in results.into_iter().zip(drafts) {
+            if let Some(misfit) = &draft.misfit {
                 let mut reason = misfit.to_string();
                 plugin::error::shorten(&mut reason);
                 letters.push(self.refuse(&result, encoder.record(&result), topic, &reason));
-                continue;
+
+                let Some(deletion) = refused_rows::deletion(&result).filter(|_| is_table) else {
+                    continue;
+                };
+                let mut drafts = self
+                    .apply_plugins(topic, vec![encoder.record(&deletion)], has_schema)
+                    .await?;
+                // If the key is what they refuse, the output has never had the row.
+                let Some(of_deletion) = drafts.pop().filter(|draft| draft.misfit.is_none()) else {
+                    continue;
+                };
+                draft = of_deletion;
             }
 
             if !draft.record.headers.iter().any(|header| header.key == SCHEMA_HEADER) {
@@ -277,7 +290,26 @@ impl Job {
                 Err(error) => return Err(cannot_write(output, error.code, error)),
             }
         }
+
+        if outcomes.iter().any(Result::is_err) && refused_rows::writes_table(&self.deployment) {
+            let deletions = refused_rows::deletions_after(&results, |index| outcomes[index].is_ok());
+            self.deliver_deletions(output, deletions.iter().map(|row| encoder.record(row)).collect())
+                .await?;
+        }
         Ok(())
+    }
+
+    /// The topic may refuse these too. Their rows already have dead letters.
+    async fn deliver_deletions(&self, output: &TopicName, deletions: Vec<ProduceRecord>) -> Result<(), Halt> {
+        if deletions.is_empty() {
+            return Ok(());
+        }
+
+        let mut errors = self.send(output, deletions).await?.into_iter().filter_map(Result::err);
+        match errors.find(|error| !is_caused_by_record(error)) {
+            Some(error) => Err(cannot_write(output, error.code, error)),
+            None => Ok(()),
+        }
     }
 
     /// Writes a stage's progress record to every partition of its repartition topic.

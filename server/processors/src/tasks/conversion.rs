@@ -10,6 +10,7 @@ use schemas::{ChangedNames, Part};
 use streams::ResultRow;
 
 use super::halt::Halt;
+use super::refused_rows;
 use super::rows::Step;
 use super::run::Job;
 use crate::schema_use::{Encoder, ReaderSchema, TopicSchemas};
@@ -139,11 +140,15 @@ impl Job {
             }
         }
 
+        let is_table = refused_rows::writes_table(&self.deployment);
         let mut written = Vec::with_capacity(outcomes.len());
         let mut refused = Vec::new();
         for (result, refusal) in outcomes {
             match refusal {
-                Some(reason) => refused.push((result, reason)),
+                Some(reason) => {
+                    written.extend(refused_rows::deletion(&result).filter(|_| is_table));
+                    refused.push((result, reason));
+                }
                 None => written.push(result),
             }
         }
