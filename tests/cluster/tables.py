@@ -67,7 +67,7 @@ GROUPED = """
     from: orders
     steps:
       - table: {}
-      - key: '"all"'
+      - key: value.group
       - aggregate:
           window: { type: global }
           fields:
@@ -277,9 +277,9 @@ def expect_state(pipelines, name, key, expected):
     equal(expected, value(), f"the result of {key} once the lag is 0")
 
 
-def cost_of_changes(cluster, rows):
-    """Returns the node's CPU microseconds for each change: of any row, and of the row that has the maximum."""
-    changes = 300_000
+def cost_of_changes(cluster, groups, group_rows):
+    """Returns the node's CPU microseconds for each change: of any row, and of the row that has the maximum of its group."""
+    changes, rows = 300_000, groups * group_rows
     pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: cluster.brokers[0])
     process_id = cluster.brokers[0].process.pid
     dice, amounts = random.Random(1), {}
@@ -287,13 +287,12 @@ def cost_of_changes(cluster, rows):
     def change(pairs):
         amounts.update(pairs)
         before = cpu_seconds(process_id)
-        send(pipelines, "orders", [(key, {"amount": amount}) for key, amount in pairs])
+        send(pipelines, "orders", [(key, {"group": key % groups, "amount": amount}) for key, amount in pairs])
         pipelines.settle("grouped")
         used = cpu_seconds(process_id) - before
 
-        largest = sorted(amounts.values())[::-1][:3]
-        expected = {"orders": rows, "amount": sum(amounts.values()), "highest": largest[0], "largest": largest}
-        expect_state(pipelines, "grouped", "all", expected)
+        first = sorted((amounts[key] for key in range(0, rows, groups)), reverse=True)
+        expect_state(pipelines, "grouped", 0, {"orders": group_rows, "amount": sum(first), "highest": first[0], "largest": first[:3]})
         return used / len(pairs) * 1e6
 
     apply(pipelines, GROUPED)
@@ -302,18 +301,18 @@ def cost_of_changes(cluster, rows):
     descending = sorted(amounts, key=amounts.get, reverse=True)
     of_highest = change([(descending[number % rows], -number - 1) for number in range(changes)])
 
-    pipelines.api("DELETE", "pipelines/grouped")
-    pipelines.api("DELETE", "topics/grouped")
-    pipelines.api("DELETE", "topics/orders")
+    for path in ("pipelines/grouped", "topics/grouped", "topics/orders"):
+        pipelines.api("DELETE", path)
     return of_any, of_highest
 
 
 @extended_scenario
 def a_change_in_a_group_of_a_million_rows_and_in_one_of_a_thousand(cluster, _admin):
+    """A thousand rows fit into memory, and a million do not. The second table has small groups and is as large as the third."""
     on_nodes(cluster, 1)
-    small, large = (cost_of_changes(cluster, rows) for rows in (1000, 1_000_000))
-    for row, of_small, of_large in zip(("any row", "the row with the maximum"), small, large, strict=True):
-        print(f"a change of {row} takes {of_small:.1f} and {of_large:.1f} CPU microseconds: {of_large / of_small:.2f} times as much")
+    for groups, group_rows in ((1, 1000), (1000, 1000), (1, 1_000_000)):
+        of_any, of_highest = cost_of_changes(cluster, groups, group_rows)
+        print(f"{groups} x {group_rows} rows: {of_any:.1f} CPU microseconds for any row, {of_highest:.1f} for the maximum", flush=True)
 
 
 @extended_scenario
