@@ -83,6 +83,7 @@ const LONG: &[Stage] = &[
     ]),
     Stage::new("pipelines", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "pipeline_results"]),
     Stage::new("nexmark", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "nexmark"]),
+    Stage::new("debezium", HOUR, &["tests/cluster/run", "change_capture"]),
     Stage::new("memory", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "memory"]),
     Stage::new("cluster", 4 * HOUR, &["tests/cluster/run"]).with_defaults(&["--all", "--kafka-tools"]),
     Stage::new("released", HOUR, &["tests/released/run"]).with_defaults(&["--only", "sdk-python"]),
