@@ -252,7 +252,7 @@ fn a_join_waits_for_a_transaction_that_was_open_when_its_rows_arrived() {
         node.topics(&["p-table"]);
         let operation = r#"{"join":{"type":"stream-table","kind":"inner","with":"p-table","grace_ms":0}}"#;
         (join.module, join.operation) = (None, decode_value(operation.as_bytes()).unwrap());
-        let (mut earlier, later) = (producer(&node, "earlier").await, producer(&node, "later").await);
+        let (mut earlier, mut later) = (producer(&node, "earlier").await, producer(&node, "later").await);
         send(&earlier, "p-table", "2").await;
         row(&node, "p", "1").await;
         deploy(&node, "p", &join).await;
@@ -261,9 +261,18 @@ fn a_join_waits_for_a_transaction_that_was_open_when_its_rows_arrived() {
             task.end_offset == one && task.right_end_offset == one
         })
         .await;
-        send(&later, "p-table", "3").await;
-        earlier.commit().await.unwrap();
-        let task = await_status(&node, "p", |task| task.position == one).await;
+
+        // The status can have those ends before the task has fetched, so it may wait for one more transaction. One is always open.
+        let task = loop {
+            send(&later, "p-table", "3").await;
+            earlier.commit().await.unwrap();
+            std::mem::swap(&mut earlier, &mut later);
+
+            let processed = await_status(&node, "p", |task| task.position == one);
+            if let Ok(task) = tokio::time::timeout(Duration::from_millis(200), processed).await {
+                break task;
+            }
+        };
         assert_eq!((task.tally.counts.unmatched, node.records("p-out").await.len()), (0, 1));
         node.stop().await;
     });
