@@ -3,7 +3,9 @@
 The scenarios with large tables print their figures, and need the release build.
 """
 
+import base64
 import collections
+import json
 import random
 
 from tests.bench.measure import cpu_seconds
@@ -11,7 +13,7 @@ from tests.cluster.memory import expect_growth_below, resident_mib, start_node
 from tests.cluster.pipeline_results import on_nodes, on_two_workers
 from tests.cluster.schema_processing import register_text_field, values, write
 from tests.cluster.steps.pipeline_cases import Record
-from tests.cluster.steps.pipelines import RESULT_SECONDS_MAX, Pipelines, total
+from tests.cluster.steps.pipelines import RESULT_SECONDS_MAX, Pipelines, Writer, total
 from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
 from tests.cluster.workers import avro_bytes
 from tests.harness.cluster import until, until_equal
@@ -87,6 +89,7 @@ JOINED = """
       - aggregate: { window: { type: global }, fields: { orders: count(), letters: sum(size(value.buyer.notes)) } }
     to: joined
 """
+NEWER_KEY = {"schema": json.dumps({"type": "record", "name": "Row", "doc": "newer", "fields": [{"name": "id", "type": "string"}]})}
 COUNTRIES = ["BR", "DE", "JP", "KE"]
 WRITE_RECORDS_MAX = 50_000
 
@@ -142,7 +145,7 @@ def random_changes(pipelines, interruptions):
     status = expect_table(pipelines, "totals", expected)
     equal((0, []), (total(status, "rejected"), status["faults"]), "the dead letters and the faults")
     processors = [processor["name"].removeprefix("totals.") for processor in status["processors"]]
-    equal(["table", "join.right", "join", "join.rows", "aggregate"], processors, "the processors, upstream first")
+    equal(["source", "table", "join.right", "join", "join.rows", "aggregate"], processors, "the processors, upstream first")
 
     [entry] = pipelines.api("GET", "processors/totals.aggregate/state?key=DE")["entries"]
     equal(expected["DE"], entry["value"], "the state of a group")
@@ -188,7 +191,7 @@ def a_row_is_deleted_if_a_script_drops_it_throws_or_runs_out_of_memory(cluster, 
     send(pipelines, "orders", enumerate(words))
     status = expect_table(pipelines, "scripted", {"0": "kept"})
     equal([[0, 0], [1, 2], [0, 0], [1, 2]], [[step["dropped"], step["rejected"]] for step in status["steps"]], "the counts")
-    for name in ("table", "aggregate"):
+    for name in ("source", "aggregate"):
         assert pipelines.api("GET", f"processors/scripted.{name}/status")["tasks"][0]["traps"] > 0
 
 
@@ -204,6 +207,26 @@ def a_plan_names_the_line_to_add_where_a_compacted_topic_is_summed(cluster, _adm
 
 
 @scenario
+def a_replay_is_refused_while_the_output_has_rows_that_it_could_leave_behind(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    text = "  large: { from: orders, steps: [{ table: {} }, { filter: value > LEAST }], to: large }"
+    apply(pipelines, text.replace("LEAST", "0"))
+    send(pipelines, "orders", [(1, 1), (2, 5)])
+    expect_table(pipelines, "large", {"1": 1, "2": 5})
+
+    contains(apply(pipelines, text.replace("LEAST", "3")), "to apply it to all rows, replay")
+    contains(pipelines.command("pipeline", "replay", "large", "--yes", code=1), "rows in large that it no longer gives")
+
+    pipelines.command("pipeline", "pause", "large")
+    pipelines.api("DELETE", "topics/large")
+    pipelines.command("pipeline", "replay", "large", "--yes")
+    expect_table(pipelines, "large", {"2": 5})
+
+    pipelines.api("DELETE", "pipelines/large")
+    contains(apply(pipelines, text.replace("LEAST", "3")), "topic large already has records")
+
+
+@scenario
 def a_filtered_table_keeps_the_bytes_of_its_schema(cluster, admin):
     [node] = cluster.form(combined=1)
     schema_id = register_text_field(node, "orders-value", "item")
@@ -213,6 +236,42 @@ def a_filtered_table_keeps_the_bytes_of_its_schema(cluster, admin):
     steps = [{"key": "value.item"}, {"table": {}}, {"filter": 'value.item != "salt"'}]
     node.api("PUT", "pipelines/kept", {"from": "orders", "steps": steps, "to": "kept"})
     until_equal([avro_bytes(schema_id, "tea")], lambda: values(node, "kept"), "the results")
+
+
+@scenario
+def a_table_refuses_ids_that_change_with_their_schema_and_deletes_a_row_that_it_cannot_decode(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    [node] = cluster.brokers
+    schema_id = register_text_field(node, "orders-value", "item")
+    register_text_field(node, "orders-key", "id")
+    text = "  items: { from: orders, steps: [STEPS { table: {} }, { map: value.item }], to: items }"
+    refused = pipelines.save(TOPICS.replace("PARTITIONS", "1") + text.replace("STEPS", ""))
+    contains(pipelines.command("plan", refused, code=1), "`key: key_json.id` before `table`")
+
+    apply(pipelines, text.replace("STEPS", "{ key: key_json.id },"))
+    first, second = (register_text_field(node, "orders-key", "id"), node.api("POST", "/subjects/orders-key/versions", NEWER_KEY)["id"])
+    for key_id, value, expected in (
+        (first, avro_bytes(schema_id, "tea"), {"7": "tea"}),
+        (second, avro_bytes(schema_id, "salt"), {"7": "salt"}),
+        (first, avro_bytes(schema_id, "rice")[:-2], {}),
+    ):
+        record = {"key": base64.b64encode(avro_bytes(key_id, "7")).decode(), "value": base64.b64encode(value).decode()}
+        pipelines.api("POST", "topics/orders/records?key_format=base64&value_format=base64", {"records": [record]})
+        expect_table(pipelines, "items", expected)
+
+
+@scenario
+def a_row_is_deleted_by_a_tombstone_in_a_partition_that_was_added_later(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    text = "  rows: { from: orders, steps: [{ table: {} }, { filter: value > 0 }], to: rows }"
+    apply(pipelines, text)
+    send(pipelines, "orders", [(1, 1), (3, 1), (5, 1)])
+    expect_table(pipelines, "rows", {"1": 1, "3": 1, "5": 1})
+
+    apply(pipelines, text, partitions=2)
+    pipelines.writer = Writer(cluster.bootstrap)
+    send(pipelines, "orders", [(1, None), (3, 0)], partitions=2)
+    expect_table(pipelines, "rows", {"5": 1})
 
 
 @scenario

@@ -4,9 +4,9 @@
 //! step with state look up where the row was before (docs/decisions/0046).
 //!
 //! ```text
-//!   table … ─► Rows ─► by `on` ─► JoinRows … ─► by id ─► Rows ─► by group ─► GroupRows … ─► by id ─► Rows ─► `to`
-//!                                    ▲
-//!              the join's topic ─────┘                               `…` stands for steps without state
+//!   table … ─► by id ─► Rows ─► by `on` ─► JoinRows … ─► by id ─► Rows ─► by group ─► GroupRows … ─► by id ─► Rows ─► `to`
+//!                                             ▲
+//!                       the join's topic ─────┘                      `…` stands for steps without state
 //! ```
 
 use crate::stage::{Action, Stage, StateAction, StateStep};

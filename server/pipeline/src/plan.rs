@@ -56,6 +56,11 @@ pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName
         return Edit::NeedsReplay(findings.losses);
     }
     findings.compare_steps(&old.tail, &new.tail);
+    if findings.has_edited_steps && new.last.stage.as_ref().is_some_and(Stage::writes_rows) {
+        let effect = "the edit applies to each row of the table from its next change on; to apply it to all rows, replay the \
+                      pipeline into a new `to`";
+        findings.changes.push(effect.to_owned());
+    }
     findings.compare_settings(&old, &new);
     if findings.changes.is_empty() {
         findings
@@ -89,6 +94,8 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
 struct Findings {
     changes: Vec<String>,
     losses: Vec<String>,
+    /// Whether a step without state differs.
+    has_edited_steps: bool,
 }
 
 impl Findings {
@@ -172,7 +179,7 @@ impl Findings {
                 "step {name} no longer rejects a record without a key, and gives it with null"
             ));
         }
-        if self.compare_steps(&old.before, &new.before) {
+        if self.compare_steps(&old.before, &new.before) && !old.step.action.has_rows() {
             self.changes.push(format!(
                 "step {name} keeps its state; the records that it holds or that wait for it stay as the old steps made them"
             ));
@@ -279,6 +286,8 @@ impl Findings {
         if old.len() == new.len() && old.iter().zip(new).all(|(old, new)| old.is_same(new)) {
             return false;
         }
+        self.has_edited_steps = true;
+
         let (mut removed, mut added) = (Vec::from_iter(old), Vec::new());
         for step in new {
             match removed.iter().position(|other| other.is_same(step)) {

@@ -144,7 +144,7 @@ impl List<'_> {
     fn keeps_bytes(&self) -> bool {
         match self.steps.last().map(|step| &step.action) {
             Some(Action::PrepareDedupe(_)) => true,
-            Some(Action::PrepareRows(_)) => false,
+            Some(Action::PrepareRows(_) | Action::PrepareJoin(_)) => false,
             _ => self.ends_pipeline || self.steps.iter().any(|step| step.action.begins_table()),
         }
     }

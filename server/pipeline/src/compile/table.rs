@@ -1,7 +1,7 @@
 //! Compiles the steps of a table. [`deployment::table`] draws the stages.
 
 use deployment::operation::{JoinKind, JoinSpec, Operation, WindowSpec};
-use deployment::stage::{Action, Order, RowFormat, RowJoin, RowTarget, StateAction, Template};
+use deployment::stage::{self, Action, Order, RowFormat, RowJoin, RowTarget, StateAction, Template};
 
 use super::{Compiler, State};
 use crate::file::chain::{Aggregator, Body, Step};
@@ -17,7 +17,9 @@ pub(super) struct Segment {
 
 impl Compiler<'_> {
     pub(super) fn begin_table(&mut self, index: u16, step: &Step, format: Option<RowFormat>) {
-        // Only the steps since the last one with state, or since the input, can have brought records of one key to several tasks.
+        // Unless an aggregate or a join has given them, the records of one key can come from several tasks. Even an input has
+        // them in two partitions once it has grown.
+        self.needs_repartition = true;
         let mut earlier = self.pipeline.steps[..usize::from(index)].iter().rev();
         let origin = earlier.find(|step| match &step.body {
             Body::Stateless(action) => matches!(action, Action::Key(_)),
@@ -60,7 +62,10 @@ impl Compiler<'_> {
             } => {
                 self.open.push(index, Action::PrepareRows(None));
                 self.track_rows(index - 1, RowTarget::Aggregate);
-                State::new(StateAction::GroupRows(fields.clone()), Operation::default())
+                State {
+                    order: Order::Arrival,
+                    ..State::new(StateAction::GroupRows(fields.clone()), Operation::default())
+                }
             }
             Body::Join(join) => {
                 let on = join
@@ -75,20 +80,28 @@ impl Compiler<'_> {
                     kind: join.operation.join.as_ref().map_or(JoinKind::Inner, kind_of),
                     field: join.field.clone(),
                 });
+
+                // Only the time tells which of two records for a key of the other topic is the later one, so the order is strict.
+                let mut right = self.right_side(index, step, join);
+                let marker = Action::Table {
+                    is_windowed: false,
+                    format: None,
+                };
+                let last = right.stage.before.len() - 1;
+                right.stage.before.insert(last, stage::Step { index, action: marker });
                 State {
-                    right: Some(self.right_side(index, step, join)),
+                    right: Some(right),
                     ..State::new(action, Operation::default())
                 }
             }
             _ => return self.add_without_state(index, step),
         };
 
-        // All records of a row come from one task, in their order. That between rows does not change the last results.
-        let order = Order::Arrival;
-        self.add_state(index, step.state_name(), false, State { order, ..state });
+        self.add_state(index, step.state_name(), false, state);
         self.table = Some(Segment {
             name: format!("{}.rows", step.state_name()),
-            order,
+            // The results of a row come from one task, or have versions. The order between rows does not change the last results.
+            order: Order::Arrival,
             needs_tracking: matches!(step.body, Body::Join(_)),
         });
     }
@@ -101,10 +114,7 @@ impl Compiler<'_> {
     }
 
     fn add_without_state(&mut self, index: u16, step: &Step) {
-        // A row gets its own key back before it leaves the task.
-        let needs_repartition = self.needs_repartition;
         self.add_step(index, step);
-        self.needs_repartition = needs_repartition;
 
         if let Some(segment) = &mut self.table {
             segment.needs_tracking |= step.kind == "filter" || step.is_script();

@@ -44,6 +44,8 @@ enum KeyUseKind {
     /// A join compares the keys of one side with computed ones, and would never find one.
     JoinedLeft,
     JoinedRight,
+    /// They are the ids of a table, and a new version of their schema would give each row another.
+    RowId,
 }
 
 impl KeyUse {
@@ -55,6 +57,9 @@ impl KeyUse {
             KeyUseKind::Aggregated => "to read them in an aggregate, put a step such as `key: key_json.id` before it",
             KeyUseKind::JoinedLeft => {
                 "no computed key would match; put a step such as `key: key_json.id` before the join"
+            }
+            KeyUseKind::RowId => {
+                "they change with each version of the schema; put a step such as `key: key_json.id` before `table`"
             }
             KeyUseKind::JoinedRight => "no computed key would match; give the join a field such as `key: key_json.id`",
         };
@@ -101,6 +106,7 @@ impl Pipeline {
                 Body::Join(join) if join.computes_key() && is_stored && join.on.is_none() => {
                     add(self.from(), KeyUseKind::JoinedLeft)
                 }
+                Body::Table(None) if is_stored => add(self.from(), KeyUseKind::RowId),
                 // A module can read any key, and choose another.
                 Body::Wasm(_) => break,
                 _ => {}

@@ -75,6 +75,7 @@ impl Reader<'_> {
             Some(entry) => self.variant(entry, JOIN_TYPES),
             None if step.get("on").is_some() => Some(TABLE_TABLE),
             None if has_range => Some(STREAM_STREAM),
+            None if self.follows_table => Some(TABLE_TABLE),
             None => Some(STREAM_TABLE),
         };
         let kind = match step.get("kind") {

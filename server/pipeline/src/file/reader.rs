@@ -26,6 +26,7 @@ pub(super) struct Reader<'s> {
     /// The variables of the expressions that are read next.
     pub(super) scope: Scope,
     pub(super) follows_wasm: bool,
+    pub(super) follows_table: bool,
     /// See [`super::chain::Step::error_after_state`].
     pub(super) error_after_state: Option<FileError>,
     errors: Vec<FileError>,
@@ -59,6 +60,7 @@ impl<'s> Reader<'s> {
             is_json: source.is_json,
             scope: Scope::default(),
             follows_wasm: false,
+            follows_table: false,
             error_after_state: None,
             errors: Vec::new(),
             misread: source.misread.clone(),

@@ -92,6 +92,7 @@ impl Reader<'_> {
     /// The steps that can be read. Each of the others has an error.
     pub(super) fn steps(&mut self, node: &Node) -> Vec<Step> {
         let mut steps = Vec::new();
+        self.follows_table = false;
         for item in self.items(node, "`steps`", STEPS_MAX).unwrap_or_default() {
             let count = steps.len();
             for entry in self.steps_of_item(item) {
@@ -328,6 +329,7 @@ impl Reader<'_> {
     }
 
     fn table(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
+        self.follows_table = true;
         let fields = self.named_fields(node, "`table`", TABLE_FIELDS, parts)?;
         let format = self.row_format(&fields);
 

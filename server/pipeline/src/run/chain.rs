@@ -19,7 +19,7 @@ use plugin::columns::ROWS_MAX;
 use plugin::error::{lossy, shorten};
 use plugin::output::OUTPUT_BYTES_MAX;
 use plugin::schemas::{Decoder, KEY_SCHEMA_HEADER};
-use plugin::{Batch, CallError, ColumnsError, Header, Output, OutputRow, Rejection, Trap, TrapKind};
+use plugin::{Batch, BatchBuilder, CallError, ColumnsError, Header, Output, OutputRow, Rejection, Trap, TrapKind};
 
 use super::edits::edited_headers;
 use super::keys::KeyReader;
@@ -162,6 +162,18 @@ impl Chain {
         Ok(())
     }
 
+    fn tombstones_of(&mut self, rows: &Batch) -> Vec<OutputRow> {
+        let mut output = Output::of_rows(1 + EXTRA_OUTPUTS_MAX as u32, rows);
+        let stepped = self.run_steps(rows, true, &mut output);
+        for (module, _) in self.modules.iter_mut().filter(|_| stepped.is_err()) {
+            module.forget();
+        }
+
+        let mut tombstones = output.into_rows();
+        tombstones.retain(|row| row.output == 0);
+        tombstones
+    }
+
     /// With `deletes_rows`, each record becomes a tombstone where it enters a table.
     fn run_steps(&mut self, rows: &Batch, deletes_rows: bool, output: &mut Output) -> Result<Stepped, CallError> {
         let decoded = self
@@ -212,17 +224,22 @@ impl Steps for Chain {
     }
 
     fn deletions(&mut self, rows: &Batch) -> Vec<OutputRow> {
-        let mut output = Output::of_rows(1 + EXTRA_OUTPUTS_MAX as u32, rows);
-        let stepped = self.run_steps(rows, true, &mut output);
-
-        // The steps before the table may fail again. The record then has no row.
-        for (module, _) in self.modules.iter_mut().filter(|_| stepped.is_err()) {
-            module.forget();
+        let tombstones = self.tombstones_of(rows);
+        if !tombstones.is_empty() {
+            return tombstones;
         }
 
-        let mut tombstones = output.into_rows();
-        tombstones.retain(|row| row.output == 0);
-        tombstones
+        // The value cannot be decoded, or has failed before the table. The key alone may still name the row.
+        let mut builder = BatchBuilder::new(rows.input(), rows.partition(), rows.row(0).offset());
+        for row in rows.rows() {
+            if builder
+                .push(row.offset(), row.timestamp(), row.key(), None, row.headers())
+                .is_err()
+            {
+                return Vec::new();
+            }
+        }
+        self.tombstones_of(&builder.finish())
     }
 }
 

@@ -277,7 +277,11 @@ impl Step {
             Work::Group(template) => {
                 let group = template.evaluate(record, budget)?;
                 let is_json = group.is_json_key();
-                let key = group.into_key(budget)?;
+                // As in SQL, null is a group too.
+                let (key, is_json) = match group.into_key(budget)? {
+                    Some(key) => (key, is_json),
+                    None => (Cow::Borrowed(&b"null"[..]), true),
+                };
                 Effect::Row(RowEdit::Group { key, is_json })
             }
             Work::PrepareRows(None) => Effect::Row(RowEdit::ToGroup),

@@ -12,7 +12,7 @@ pub(in crate::run) enum RowEdit<'a> {
     /// The record becomes a row.
     Enter { is_windowed: bool },
     /// The group becomes the key that later steps see.
-    Group { key: Option<Cow<'a, [u8]>>, is_json: bool },
+    Group { key: Cow<'a, [u8]>, is_json: bool },
     /// The row gets its own key back, and goes to an aggregate.
     ToGroup,
     /// The row goes to a join, with the key of its partner.
@@ -22,7 +22,7 @@ pub(in crate::run) enum RowEdit<'a> {
 /// The parts that differ from the record before the edit.
 #[derive(Default)]
 pub(in crate::run) struct Edited<'a> {
-    pub key: Option<Option<Cow<'a, [u8]>>>,
+    pub key: Option<Cow<'a, [u8]>>,
     /// Whether the new key may need quotes. One that comes back from a header has them.
     pub is_string: bool,
     removes: &'static [&'static str],
@@ -44,10 +44,9 @@ impl<'a> RowEdit<'a> {
 
         match self {
             RowEdit::Enter { is_windowed } => {
-                checked(
-                    stored_key,
-                    "the record has no key, so it has no row; give it one with a `key` step",
-                )?;
+                let missing = "the record has no key, so it has no row; give it one with a `key` step";
+                checked(stored_key.ok_or(missing)?)?;
+
                 let bounds = record.window.filter(|_| is_windowed);
                 let window = bounds.map(|bounds| bounds.map(|time| time.millis().to_be_bytes()).concat());
                 edited.added = window.map(|window| (WINDOW, window));
@@ -60,17 +59,17 @@ impl<'a> RowEdit<'a> {
             }
             RowEdit::ToGroup => {
                 if !is_tombstone {
-                    let group = checked(stored_key, "the `key` is null, so the row has no group")?;
+                    let group = checked(stored_key.unwrap_or_default())?;
                     edited.added = Some((TARGET, group.to_vec()));
                 }
-                edited.key = own_key.map(|key| Some(Cow::Borrowed(key)));
+                edited.key = own_key.map(Cow::Borrowed);
                 edited.removes = &[KEY];
             }
             RowEdit::ToPartner(None) => {}
             RowEdit::ToPartner(Some(partner)) => {
                 // The other side has all its keys as strings, so that 42 matches "42".
                 let quoted = has_typed_keys.then(|| typed_keys::quoted(&partner)).flatten();
-                let partner = checked(quoted.as_deref().or(Some(&partner)), "")?;
+                let partner = checked(quoted.as_deref().unwrap_or(&partner))?;
                 edited.added = Some((TARGET, partner.to_vec()));
             }
         }
@@ -91,7 +90,7 @@ impl Edited<'_> {
             .map(|(name, value)| (name.as_bytes(), Some(&value[..])));
         let headers: Vec<Header<'_>> = kept.chain(added).collect();
 
-        let key = self.key.as_ref().map(|key| Payload::new(key.as_deref()));
+        let key = self.key.as_deref().map(|key| Payload::new(Some(key)));
         go_on(&Record {
             key: key.as_ref().unwrap_or(record.key),
             headers: &headers,
@@ -100,8 +99,7 @@ impl Edited<'_> {
     }
 }
 
-fn checked<'k>(key: Option<&'k [u8]>, if_missing: &str) -> Result<&'k [u8], String> {
-    let key = key.ok_or_else(|| if_missing.to_owned())?;
+fn checked(key: &[u8]) -> Result<&[u8], String> {
     if key.len() > KEY_BYTES_MAX {
         let size_bytes = key.len();
         return Err(format!(

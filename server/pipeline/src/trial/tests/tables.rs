@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use deployment::typed_keys::to_plain;
 use deployment::{Deployment, ProcessorName};
-use model::Timestamp;
+use model::{PartitionIndex, Timestamp};
 use plugin::state::StateQuery;
 use serde_json::{Value, json};
 use streams::{Limits, PipelineTrial};
@@ -72,10 +72,14 @@ impl Run {
     }
 
     fn push(&mut self, name: &str, key: &str, value: Option<Value>) {
+        self.push_to(name, None, key, value);
+    }
+
+    fn push_to(&mut self, name: &str, partition: Option<PartitionIndex>, key: &str, value: Option<Value>) {
         self.time_ms += 1;
         let value = value.map(|value| value.to_string());
         let record = record(Some(key), value.as_deref(), self.time_ms);
-        self.trial.push(&topic(name), None, record).unwrap();
+        self.trial.push(&topic(name), partition, record).unwrap();
     }
 
     /// Lets the pipeline come to rest, and returns its table.
@@ -150,6 +154,36 @@ fn one_change_gives_one_result_for_each_group_that_it_touches() {
 }
 
 #[test]
+fn the_rows_whose_key_is_null_are_a_group_too() {
+    let mut run = Run::of(&["- table: {}", SUMS]);
+
+    assert_eq!(
+        run.change("in", "1", json!({ "country": null, "amount": 3 })),
+        [r#"null {"amount":3}"#]
+    );
+    assert_eq!(
+        run.change("in", "1", order("DE", 3)),
+        ["null deleted", r#"DE {"amount":3}"#]
+    );
+}
+
+#[test]
+fn a_rejected_record_counts_once_although_it_also_deletes_its_row() {
+    let mut run = Run::of(&["- table: {}", "- filter: value > 0"]);
+    for value in [json!(1), json!("text"), json!(2), json!([])] {
+        run.push("in", "a", Some(value));
+    }
+    run.rest();
+
+    let (_, task) = run.trial.tasks().next().unwrap();
+    let counts = task.tally().counts;
+    assert_eq!(
+        [counts.used, counts.rejected, counts.read(), task.counters().processed],
+        [2, 2, 4, 4]
+    );
+}
+
+#[test]
 fn a_query_gives_the_results_of_the_groups_and_the_right_rows_of_a_join() {
     let mut run = Run::of(&[
         "- table: {}",
@@ -208,7 +242,6 @@ fn a_row_on_which_an_expression_fails_is_a_dead_letter_and_is_deleted() {
     for (bad, step) in [
         (row(0, json!("DE"), json!(4)), "step 2 (set)"),
         (json!({ "rate": 1 }), "step 3 (key)"),
-        (row(1, Value::Null, json!(4)), "step 4 (aggregate): the `key` is null"),
         (
             row(1, json!("x".repeat(5_000)), json!(4)),
             "step 4 (aggregate): the key has 5000 bytes",
@@ -224,7 +257,7 @@ fn a_row_on_which_an_expression_fails_is_a_dead_letter_and_is_deleted() {
         (row(1, json!("DE"), json!(12)), "step 5 (set)"),
         (
             json!({ "rate": 1, "country": "DE", "text": "x".repeat(950_000) }),
-            "the result is",
+            "a result for this record is",
         ),
     ] {
         let mut run = Run::of(&steps);
@@ -239,6 +272,22 @@ fn a_row_on_which_an_expression_fails_is_a_dead_letter_and_is_deleted() {
         );
         assert_eq!(run.change("in", "1", good), [r#"DE {"share":3,"rest":0.5}"#]);
     }
+}
+
+#[test]
+fn a_record_that_fails_before_the_table_or_in_the_other_topic_deletes_the_row_of_its_key() {
+    let mut run = Run::of(&[
+        "- map: value.after",
+        "- table: {}",
+        "- join: { topic: right, kind: left, time: value.at, as: found }",
+        "- map: [value.found]",
+    ]);
+    run.change("right", "a", json!({ "at": 1 }));
+    assert_eq!(run.change("in", "a", json!({ "after": {} })), [r#"a [{"at":1}]"#]);
+
+    assert_eq!(run.change("right", "a", json!({})), ["a [null]"]);
+    assert_eq!(run.change("in", "a", json!({})), ["a deleted"]);
+    assert_eq!(run.reasons.len(), 2, "{:?}", run.reasons);
 }
 
 #[test]
@@ -343,10 +392,11 @@ fn an_edited_filter_still_withdraws_a_row_that_the_old_one_has_passed() {
     let mut run = Run::with(std::slice::from_ref(&old), 1, Limits::default(), false);
     run.change("in", "1", order("DE", 10));
 
-    assert!(matches!(
-        compare(&stages("p0", &old), &stages("p0", &new)),
-        Edit::KeepsState(_)
-    ));
+    let edit = compare(&stages("p0", &old), &stages("p0", &new));
+    assert!(
+        matches!(&edit, Edit::KeepsState(changes) if changes[1].contains("to apply it to all rows, replay")),
+        "{edit:?}"
+    );
     for (name, deployment) in stages("p0", &new) {
         run.trial.redeploy(&name, &deployment).unwrap();
     }
@@ -434,7 +484,10 @@ fn a_step_that_would_give_wrong_rows_is_refused_with_the_cause() {
             "- aggregate: { window: { type: global }, module: a.wasm }",
             "needs `fields`",
         ),
-        ("- join: { topic: t, as: t }", "needs `type: table-table`"),
+        (
+            "- join: { topic: t, as: t, type: stream-table }",
+            "needs `type: table-table`",
+        ),
         (
             "- join: { topic: t, as: t, on: value.a, kind: outer }",
             "is `inner` or `left`",

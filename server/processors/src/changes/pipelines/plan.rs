@@ -109,6 +109,7 @@ impl<'a> Planner<'a> {
         let mut change = Change::decide(&candidate, current.as_ref(), &shapes, of_plugins, is_replay);
         if change.plan.action == PlanAction::Replay {
             check_deletion_enabled(plugins).await?;
+            self.check_earlier_rows(&candidate).await?;
         }
         for (_, stage) in &change.stages {
             releases::check_deployment(plugins, stage).await?;
@@ -198,8 +199,41 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
+    /// A table that starts over does not know the rows that it has written, so it would never delete them.
+    async fn has_earlier_rows(&self, candidate: &Candidate) -> Result<bool, Error> {
+        let last = candidate.compiled.stages.last();
+        if !last
+            .and_then(|(_, last)| last.stage.as_ref())
+            .is_some_and(Stage::writes_rows)
+        {
+            return Ok(false);
+        }
+
+        let offsets = self.offsets(&candidate.record.to).await?;
+        Ok(offsets.iter().any(|range| !range.is_empty()))
+    }
+
+    async fn check_earlier_rows(&self, candidate: &Candidate) -> Result<(), Error> {
+        if !self.has_earlier_rows(candidate).await? {
+            return Ok(());
+        }
+
+        let (name, to) = (&candidate.name, &candidate.record.to);
+        let detail = format!(
+            "pipeline {name} would start its table over, and rows in {to} that it no longer gives would stay there; set `to` to a new \
+             topic, or pause the pipeline and delete topic {to} first"
+        );
+        Err(Error::new(Refusal::OutputInUse, detail))
+    }
+
     async fn warnings(&self, candidate: &Candidate, action: PlanAction) -> Result<Vec<String>, Error> {
         let mut warnings = Vec::from_iter(self.bypassed_serde(candidate));
+        if action == PlanAction::Create && self.has_earlier_rows(candidate).await? {
+            let to = &candidate.record.to;
+            warnings.push(format!(
+                "topic {to} already has records, and the table deletes only rows that it has written itself; set `to` to a new topic"
+            ));
+        }
         if action != PlanAction::Replay {
             return Ok(warnings);
         }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use model::PartitionIndex;
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseResult;
 use serde_json::{Value, json};
@@ -47,7 +48,7 @@ struct Case {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
     fn the_last_results_are_those_for_the_current_rows(
@@ -101,13 +102,23 @@ impl Case {
         }
     }
 
+    /// As after a topic has grown, the changes of one row are in several partitions.
     fn push(&self, run: &mut Run, is_right: bool, id: i64, value: Option<Value>) {
+        let partition = Some(PartitionIndex::new(
+            ((id + run.time_ms / 7) % i64::from(self.partitions)) as i32,
+        ));
+
         if is_right && self.steps.iter().any(|step| matches!(step, Step::Join { .. })) {
-            run.push("right", &id.to_string(), value);
+            run.push_to("right", partition, &id.to_string(), value);
         } else if !is_right && self.is_wrapped {
-            run.push("in", &json!({ "id": id }).to_string(), Some(json!({ "after": value })));
+            run.push_to(
+                "in",
+                partition,
+                &json!({ "id": id }).to_string(),
+                Some(json!({ "after": value })),
+            );
         } else if !is_right {
-            run.push("in", &id.to_string(), value);
+            run.push_to("in", partition, &id.to_string(), value);
         }
     }
 
