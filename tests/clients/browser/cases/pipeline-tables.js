@@ -46,7 +46,7 @@ to: ${name}-out
   await page.locator('[data-bar="GB"]').getByText("12", { exact: true }).waitFor();
   await page.locator('[data-results][data-windows="1"]').waitFor();
 
-  await follow(page.locator('[data-step="1"] [data-rejected]'), `${name}.table`);
+  await follow(page.locator('[data-step="1"] [data-rejected]'), `${name}.source`);
   await page.locator("[data-dead-letter]").waitFor();
   await remove(name);
 });
