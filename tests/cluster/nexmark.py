@@ -1,12 +1,12 @@
 """The Nexmark queries in examples/nexmark give DuckDB's results, whatever the pace and whichever node dies.
 
-The default scenario has a few thousand events. The others have $NEXMARK_EVENTS.
+The default scenario and that on workers have a few thousand events. The others have $NEXMARK_EVENTS.
 """
 
 import functools
 import os
 
-from tests.cluster.pipeline_results import Compare, backlog, killed, live, on_nodes
+from tests.cluster.pipeline_results import Compare, backlog, killed, live, on_nodes, on_two_workers
 from tests.cluster.steps.admin import Admin
 from tests.cluster.steps.nexmark import Nexmark
 from tests.cluster.steps.scenario import extended_scenario, scenario
@@ -39,3 +39,9 @@ def queries_run_from_a_backlog_on_three_nodes(cluster: Cluster, _admin: Admin) -
 @extended_scenario
 def queries_survive_kills_on_three_nodes(cluster: Cluster, _admin: Admin) -> None:
     killed(cluster, queries(cluster, node_count=3), victims=cluster.brokers)
+
+
+@extended_scenario
+def queries_run_on_workers_beside_kafka(cluster: Cluster, _admin: Admin) -> None:
+    with on_two_workers(cluster) as pipelines:
+        backlog(functools.partial(Nexmark, pipelines, QUICK_EVENTS))

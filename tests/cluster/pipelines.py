@@ -3,11 +3,11 @@
 import collections
 import random
 
-from tests.cluster.pipeline_results import ONE_NODE, on_nodes
+from tests.cluster.pipeline_results import ONE_NODE, on_nodes, on_two_workers
 from tests.cluster.processors import KEEP, upload
 from tests.cluster.steps.pipeline_cases import MINUTE_MS, Expected, Record, rfc3339
 from tests.cluster.steps.pipelines import Pipelines, Writer, total
-from tests.cluster.steps.scenario import contains, equal, scenario
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
 from tests.cluster.steps.topic import Topic
 from tests.harness.api_client import Problem
 from tests.harness.cluster import BROKER, until, until_equal
@@ -347,3 +347,37 @@ def added_field_leaves_the_sorted_records_and_the_exact_set_as_they_are(cluster,
     # An edit of something else must keep the places of the functions in the state.
     pipelines.apply(edited.replace("grace: 10s", "grace: 5s"))
     visit([("bob", 45)], [{"visits": 3, "users": 3, "user": "bob"}])
+
+
+LOGINS = """
+topics:
+  web: { partitions: 2 }
+  app: { partitions: 1 }
+pipelines:
+  logins:
+    from: [web, app]
+    time: 'topic == "web" ? value.at : value.ts'
+    steps:
+      - headers: { source: topic }
+      - key: value.user
+      - sort: { grace: 10s }
+      - aggregate:
+          window: { type: global }
+          fields:
+            sources: count_distinct(headers.source, "exact")
+            latest: top(2, timestamp, headers.source)
+    to: logins
+"""
+
+
+@extended_scenario
+def several_inputs_are_sorted_together_on_workers(cluster, _admin):
+    with on_two_workers(cluster) as pipelines:
+        pipelines.apply(LOGINS)
+        logins = [("web", 0, "at", 3000), ("web", 1, "at", 1000), ("app", 0, "ts", 2000)]
+        pipelines.writer.write([Record(*place, None, {"user": "ada", field: START_MS + after_ms}) for *place, field, after_ms in logins])
+        pipelines.command("pipeline", "close-windows", "logins")
+
+        results = [(1, ["web"]), (2, ["app", "web"]), (2, ["web", "app"])]
+        expected = [("ada", {"sources": sources, "latest": latest}, None) for sources, latest in results]
+        equal(expected, pipelines.read("logins")["logins"], "the results")
