@@ -98,23 +98,33 @@ impl TopicSchemas {
     }
 
     /// Like [`TopicSchemas::learn`], for [keys](TopicSchemas::keys). `asks_at` is when to ask again for a subject that did not exist.
+    /// Returns whether some keys seem to name a schema, and stay bytes because there is no such subject.
     pub(crate) async fn learn_keys<'a>(
         &self,
         keys: impl Iterator<Item = (Option<&'a [u8]>, Option<&'a [u8]>)>,
         asks_at: &mut Monotonic,
-    ) -> Result<(), String> {
+    ) -> Result<bool, String> {
         let named =
             Vec::from_iter(keys.filter(|(key, header)| key.is_some_and(|key| framed_key(key, *header).is_some())));
+        if named.is_empty() {
+            return Ok(false);
+        }
+        if !self.finds_subject(asks_at).await? {
+            return Ok(true);
+        }
+
+        self.learn(named.into_iter()).await?;
+        Ok(false)
+    }
+
+    /// Asks the registry for a subject that did not exist, unless it is too early for that.
+    pub(crate) async fn finds_subject(&self, asks_at: &mut Monotonic) -> Result<bool, String> {
         let now = client::clock::monotonic();
-        if !named.is_empty() && !self.has_subject() && now >= *asks_at {
+        if !self.has_subject() && now >= *asks_at {
             self.load_subject().await?;
             *asks_at = now.plus(KEY_SUBJECT_INTERVAL);
         }
-
-        if self.has_subject() {
-            self.learn(named.into_iter()).await?;
-        }
-        Ok(())
+        Ok(self.has_subject())
     }
 
     pub(crate) async fn load_subject(&self) -> Result<(), String> {

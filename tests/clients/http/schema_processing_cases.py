@@ -397,6 +397,25 @@ def a_table_with_avro_keys_is_looked_up_and_joined():
 
 
 @case
+def a_running_lookup_decodes_the_keys_of_its_table_once_they_have_a_subject():
+    table, source = topic(**{"cleanup.policy": "compact"}), topic()
+    schema = record("Key", id="int")
+    key = framed(register(unique(), schema)["id"], avro(7))
+    write(table, [{"key": encoded(key), "value": encoded(b'"Ulm"')}], AS_BYTES)
+    write(source, [{"value": {"customer": 7}}])
+
+    with applied(source, {"lookup": {"topic": table, "key": "value.customer", "as": "city"}}, {"map": "[value.city]"}) as (_, output):
+        equal(values_of(output), [[None]])
+        register(f"{table}-key", schema)
+
+        def finds_the_row():
+            write(source, [{"value": {"customer": 7}}])
+            return ["Ulm"] in values_of(output, "?limit=10000")
+
+        server.wait_for(finds_the_row, "a lookup that finds the row")
+
+
+@case
 def older_and_newer_records_are_read_by_the_schema_of_the_last_apply():
     source, first = topic_with(record(amount="int"))
     renamed = record(total="int", unit=("string", "EUR"))

@@ -86,7 +86,7 @@ impl Job {
         let learned = schemas
             .learn_keys(keys.into_iter(), &mut self.stage.asks_for_keys_at)
             .await;
-        learned.map_err(Halt::Again)
+        learned.map(drop).map_err(Halt::Again)
     }
 
     /// A decoded step may end earlier. The steps of a pipeline decode by themselves, and only need the schemas to be there.

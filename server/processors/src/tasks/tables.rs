@@ -257,6 +257,10 @@ impl Reader {
         };
         let mut log_start = None;
         loop {
+            if self.decoding.is_outdated().await {
+                return End::Outdated("its keys have got a schema".to_owned());
+            }
+
             // Without a backlog, the fetch waits and brings little.
             let mut turn = None;
             if limits.wait.is_zero() {

@@ -21,6 +21,8 @@ pub(super) struct Decoding {
     serdes: Serdes,
     /// See [`TopicSchemas::learn_keys`].
     asks_for_keys_at: Monotonic,
+    /// Whether the table holds keys as bytes that their subject would decode, if it existed.
+    lacks_key_subject: bool,
 }
 
 pub(super) struct Change {
@@ -54,7 +56,13 @@ impl Decoding {
             format,
             serdes: serdes.clone(),
             asks_for_keys_at: Monotonic::default(),
+            lacks_key_subject: false,
         }
+    }
+
+    /// Whether a table that is read again would have other keys. A registry that does not answer is asked again later.
+    pub(super) async fn is_outdated(&mut self) -> bool {
+        self.lacks_key_subject && self.keys.finds_subject(&mut self.asks_for_keys_at).await == Ok(true)
     }
 
     /// `misfits` are those of the topic's serdes. It fails if the registry cannot be read.
@@ -70,9 +78,8 @@ impl Decoding {
             self.values.learn(records.iter().map(value_and_header)).await?;
         }
         if self.serdes.key.is_none() {
-            self.keys
-                .learn_keys(records.iter().map(key_and_header), &mut self.asks_for_keys_at)
-                .await?;
+            let keys = records.iter().map(key_and_header);
+            self.lacks_key_subject |= self.keys.learn_keys(keys, &mut self.asks_for_keys_at).await?;
         }
 
         let decoding = self.clone();
