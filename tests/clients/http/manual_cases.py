@@ -247,7 +247,9 @@ def the_examples_of_windows_joins_and_state_queries_give_results():
 @case
 def the_example_of_rows_that_change_gives_its_results():
     with reader() as shell, Page("docs/processing/changing-rows.md", shell) as page:
-        page.run_all()
+        printed = [page.run(command) for command in list(page.remaining)][-1]
+
+    assert f"```text\n{printed}```" in (server.ROOT / page.name).read_text(), printed
 
 
 @case
