@@ -4,6 +4,7 @@ The tables, the connector's settings and the pipeline `sales` are those of the m
 """
 
 import random
+from collections.abc import Callable
 
 from tests.cluster.pipeline_results import on_nodes
 from tests.cluster.steps.admin import Admin
@@ -68,6 +69,13 @@ class Shop:
         statements = [self._dice.choice(changes)() for _ in range(CHANGES_PER_ROUND)]
         self._database.run(";\n".join(statements))
 
+    def truncate_and_change(self) -> None:
+        """The rows that come back in the same transaction show whether the events keep their order."""
+        self.change()
+        for table in self._dice.choice((["orders"], ["customers"], ["orders", "customers"])):
+            keep = f"CREATE TEMPORARY TABLE kept ON COMMIT DROP AS SELECT * FROM {table} WHERE id % 3 <> {self._dice.randrange(3)}"
+            self._database.run(f"BEGIN; {keep}; TRUNCATE {table}; INSERT INTO {table} SELECT * FROM kept; COMMIT")
+
     def _customer_change(self) -> str:
         customer = self._dice.randrange(CUSTOMER_IDS)
         country = self._dice.choice(COUNTRIES)
@@ -131,35 +139,52 @@ def wait_for_a_stored_position(database: Postgres, shop: Shop) -> None:
     until(lambda: database.rows(stored), "Debezium has stored its position", seconds=RESULT_SECONDS_MAX)
 
 
+def follow_through_kills(
+    cluster: Cluster, database: Postgres, sales: str, connector: str, change: Callable[[Shop], None]
+) -> None:
+    pipelines = on_nodes(cluster, 3)
+    pipelines.apply(sales)
+    pipelines.apply(LEFT_JOIN)
+    shop = Shop(database)
+    shop.change()
+
+    connector = connector.replace("port=5432", f"port={database.port}")
+    with connect_worker(cluster.directory, cluster.bootstrap, connector, WORKER_SETTINGS) as worker:
+        worker.start()
+        expect_the_answers_of(database, pipelines)
+        wait_for_a_stored_position(database, shop)
+
+        for node in cluster.brokers:
+            change(shop)
+            node.kill()
+            change(shop)
+            worker.kill()
+            change(shop)
+            worker.start()
+            node.start().wait_caught_up()
+            change(shop)
+            expect_the_answers_of(database, pipelines)
+
+
 @extended_scenario
 def pipelines_follow_postgresql_through_kills(cluster: Cluster, _admin: Admin) -> None:
     recipe = Page(RECIPES)
-    pipelines = on_nodes(cluster, 3)
-    pipelines.apply(recipe.block("# sales.yaml"))
-    pipelines.apply(LEFT_JOIN)
-
     with postgres() as database:
         for statements in (recipe.block("CREATE TABLE"), recipe.block("refuse_truncate"), MORE_COLUMNS):
             database.run(statements)
-        shop = Shop(database)
-        shop.change()
-
-        connector = recipe.block("connector.class").replace("port=5432", f"port={database.port}")
-        with connect_worker(cluster.directory, cluster.bootstrap, connector, WORKER_SETTINGS) as worker:
-            worker.start()
-            expect_the_answers_of(database, pipelines)
-            wait_for_a_stored_position(database, shop)
-
-            for node in cluster.brokers:
-                shop.change()
-                node.kill()
-                shop.change()
-                worker.kill()
-                shop.change()
-                worker.start()
-                node.start().wait_caught_up()
-                shop.change()
-                expect_the_answers_of(database, pipelines)
+        follow_through_kills(cluster, database, recipe.block("# sales.yaml"), recipe.block("connector.class"), Shop.change)
 
         for table in ("customers", "orders"):
             contains(database.error_of(f"TRUNCATE {table}"), "use DELETE")
+
+
+@extended_scenario
+def pipelines_follow_a_truncate_through_kills(cluster: Cluster, _admin: Admin) -> None:
+    recipe = Page(RECIPES)
+    sales = recipe.block("# sales.yaml").replace("cleanup.policy: compact", "retention.ms: -1")
+    connector = "\n".join([recipe.block("connector.class"), recipe.block("skipped.operations")])
+
+    with postgres() as database:
+        for statements in (recipe.block("CREATE TABLE"), MORE_COLUMNS):
+            database.run(statements)
+        follow_through_kills(cluster, database, sales, connector, Shop.truncate_and_change)

@@ -5,6 +5,7 @@ The scenarios with large tables print their figures, and need the release build.
 
 import base64
 import collections
+import itertools
 import json
 import random
 
@@ -88,6 +89,24 @@ JOINED = """
       - key: value.buyer.country
       - aggregate: { window: { type: global }, fields: { orders: count(), letters: sum(size(value.buyer.notes)) } }
     to: joined
+"""
+EVENTS = """
+topics:
+  left: { partitions: 3 }
+  right: { partitions: 3 }
+  asked: { partitions: 1 }
+pipelines:
+  joined:
+    from: left
+    steps:
+      - table: { format: debezium }
+      - join: { topic: right, format: debezium, kind: left, as: found }
+    to: joined
+  answered:
+    from: asked
+    steps:
+      - lookup: { topic: right, format: debezium, key: key, as: found }
+    to: answered
 """
 NEWER_KEY = {"schema": json.dumps({"type": "record", "name": "Row", "doc": "newer", "fields": [{"name": "id", "type": "string"}]})}
 COUNTRIES = ["BR", "DE", "JP", "KE"]
@@ -272,6 +291,35 @@ def a_row_is_deleted_by_a_tombstone_in_a_partition_that_was_added_later(cluster,
     pipelines.writer = Writer(cluster.bootstrap)
     send(pipelines, "orders", [(1, None), (3, 0)], partitions=2)
     expect_table(pipelines, "rows", {"5": 1})
+
+
+@scenario
+def a_truncate_deletes_the_rows_of_all_partitions_from_a_table_a_join_and_a_lookup(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    pipelines.apply(EVENTS)
+    times = itertools.count()
+
+    def write_events(topic, ids, truncates_first=False):
+        events = [(0, None, {"op": "t"})] * truncates_first + [(key % 3, str(key), {"op": "c", "after": {"id": key}}) for key in ids]
+        pipelines.writer.write([Record(topic, partition, key, {**event, "ts_ns": next(times)}) for partition, key, event in events])
+
+    def joined(ids, found):
+        return {str(key): {"id": key, "found": {"id": key} if key in found else None} for key in ids}
+
+    for topic in ("left", "right"):
+        write_events(topic, range(9))
+    status = expect_table(pipelines, "joined", joined(range(9), range(9)))
+    processors = [processor["name"].removeprefix("joined.") for processor in status["processors"]]
+    equal(["source", "table.read", "table", "join.right", "join.read", "join", "join.rows"], processors, "the processors")
+
+    write_events("right", [1, 2], truncates_first=True)
+    expect_table(pipelines, "joined", joined(range(9), [1, 2]))
+    write_events("left", [2, 4], truncates_first=True)
+    status = expect_table(pipelines, "joined", joined([2, 4], [1, 2]))
+    equal((0, []), (total(status, "rejected"), status["faults"]), "the dead letters and the faults")
+
+    send(pipelines, "asked", [(key, {"id": key}) for key in range(9)])
+    expect_table(pipelines, "answered", joined(range(9), [1, 2]))
 
 
 @scenario

@@ -376,6 +376,14 @@ impl JoinSpec {
         with
     }
 
+    #[must_use]
+    pub fn kind(&self) -> JoinKind {
+        let (JoinSpec::StreamTable { kind, .. }
+        | JoinSpec::StreamStream { kind, .. }
+        | JoinSpec::TableTable { kind, .. }) = self;
+        *kind
+    }
+
     fn check(&self) -> Result<(), FieldError> {
         let JoinSpec::StreamTable {
             kind,

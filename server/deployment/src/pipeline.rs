@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::closing::ClosingRequest;
 use crate::records::{Guarantee, ProcessorName};
 use crate::running::Deployed;
-use crate::stage::{Action, Source, Stage, Step};
+use crate::stage::{Action, Source, Stage, StateAction, Step};
 use crate::string_encoded::{text, texts};
 
 /// Follows the name of the processor that reads a repartition topic.
@@ -153,8 +153,7 @@ impl DeployedPipeline {
         stages.sort_by_key(|it| {
             let stage = it.deployment.stage.as_ref()?;
             let first = stage.step_range().map(|steps| *steps.start());
-            let only_tracks_rows = stage.state.as_ref().is_some_and(|state| state.tracks_rows());
-            Some((first, stage.is_repartitioned(), only_tracks_rows, stage.writes_as))
+            Some((first, stage.rank_in_step(), stage.writes_as))
         });
         DeployedPipeline { name, record, stages }
     }
@@ -167,6 +166,16 @@ impl Stage {
         matches!(self.source, Source::Repartition { .. })
     }
 
+    /// Orders the stages that begin with the same step of the file.
+    fn rank_in_step(&self) -> u8 {
+        match self.state.as_ref().map(|state| &state.action) {
+            Some(StateAction::Rows(_)) => 4,
+            Some(StateAction::CompleteRows { is_joined: true }) => 2,
+            _ if self.is_repartitioned() => 3,
+            _ => u8::from(self.steps().any(|step| matches!(step.action, Action::JoinedTable(_)))),
+        }
+    }
+
     /// The indexes of the file's steps that it runs. If it only prepares records for a step, that step's.
     #[must_use]
     pub fn step_range(&self) -> Option<RangeInclusive<u16>> {
@@ -177,7 +186,7 @@ impl Stage {
                     | Action::PrepareDedupe(_)
                     | Action::PrepareJoin(_)
                     | Action::PrepareRows(_)
-                    | Action::ReadJoinedRow(_)
+                    | Action::JoinedTable(_)
             )
         };
         let mut indexes: Vec<u16> = self.steps().filter(is_written).map(|step| step.index).collect();

@@ -31,8 +31,6 @@ pub const DEDUPE_STORE: &str = "kept";
 pub const GROUPS_STORE: &str = "groups";
 /// The header that holds a record's own key while its id is the key.
 pub const DEDUPE_KEY_HEADER: &str = "dedupe.key";
-/// Marks a row whose unchanged columns must come from the previous row of its key.
-pub const INCOMPLETE_HEADER: &str = "debezium.incomplete";
 /// Begins the reason to reject a record for its event time, which belongs to no step.
 pub const TIME_BLAME: &str = "time: ";
 /// The same for a record that its serde or its schema cannot decode.
@@ -173,8 +171,8 @@ pub enum Action {
     },
     /// Added in a table before an aggregate, or with the expression `on` before a join. It notes where the row must go.
     PrepareRows(Option<Template>),
-    /// Added first on the right side of a join with a `format`. It turns each record into its row, or into a tombstone.
-    ReadJoinedRow(RowFormat),
+    /// Added first on the right side of a join that is in a table or has a `format`. It is [`Action::Table`] for that topic.
+    JoinedTable(Option<RowFormat>),
 }
 
 /// How the records of a topic describe the rows of a table, if they are not the rows themselves.
@@ -265,8 +263,11 @@ pub enum StateAction {
     /// An aggregate of a table, with the name and the expression of each field.
     GroupRows(Vec<(String, String)>),
     JoinRows(RowJoin),
-    /// Added after a `table` with a format, whose index it has. It gives each row the columns that its event has left out.
-    CompleteRows,
+    /// Added for a `table` or a `join` with a format, whose index it has. It keeps the rows, to give each the columns that its event
+    /// has left out, and to delete them at a TRUNCATE.
+    CompleteRows {
+        is_joined: bool,
+    },
 }
 
 /// Where a step that tracks rows sends them.
@@ -352,8 +353,7 @@ impl Action {
     #[must_use]
     pub fn read_format(&self) -> Option<RowFormat> {
         match self {
-            Action::ReadJoinedRow(format) => Some(*format),
-            Action::Table { format, .. } => *format,
+            Action::Table { format, .. } | Action::JoinedTable(format) => *format,
             _ => None,
         }
     }
@@ -376,21 +376,25 @@ impl Action {
             Action::Table { .. } => "table",
             Action::PrepareAggregate | Action::PrepareRows(None) => "aggregate",
             Action::PrepareDedupe(_) => "dedupe",
-            Action::PrepareJoin(_) | Action::PrepareRows(Some(_)) | Action::ReadJoinedRow(_) => "join",
+            Action::PrepareJoin(_) | Action::PrepareRows(Some(_)) | Action::JoinedTable(_) => "join",
         }
     }
 }
 
 impl StateStep {
-    fn kind(&self) -> &'static str {
+    /// The word for the step in a file.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
         match self.action {
             StateAction::Aggregate(_) | StateAction::GroupRows(_) => "aggregate",
-            StateAction::Rows(_) | StateAction::CompleteRows => "table",
+            StateAction::Rows(_) | StateAction::CompleteRows { is_joined: false } => "table",
             StateAction::Module if self.is_script => "script",
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
             StateAction::Sort { .. } => "sort",
-            StateAction::Join { .. } | StateAction::JoinRows(_) => "join",
+            StateAction::Join { .. } | StateAction::JoinRows(_) | StateAction::CompleteRows { is_joined: true } => {
+                "join"
+            }
         }
     }
 }

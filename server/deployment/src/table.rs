@@ -8,8 +8,65 @@
 //!                                             ▲
 //!                       the join's topic ─────┘                      `…` stands for steps without state
 //! ```
+//! With a format, `CompleteRows` comes first on either side. A TRUNCATE reaches all its tasks, as a record without a key.
+
+use bytes::{Buf, BufMut};
 
 use crate::stage::{Action, Stage, StateAction, StateStep};
+
+/// The header with the [`RowOrigin`] of a record. It is added when the record has left its repartition topic.
+pub const ORIGIN_HEADER: &str = "table.origin";
+
+/// Where a version of a row comes from, in a stage that merges its sources by time. A source is one task upstream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RowOrigin {
+    pub position: RowPosition,
+    /// Whether another source may still send a record with a lower position, as one does that has been silent.
+    pub is_ahead: bool,
+    /// No source will send a record with an earlier time.
+    pub settled_ms: i64,
+}
+
+/// Of two versions of a row from different sources, the one with the higher position counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RowPosition {
+    /// The record's event time, or the latest one before it in its source. It is not negative.
+    pub time_ms: i64,
+    pub source: u64,
+}
+
+impl RowOrigin {
+    pub fn put(self, bytes: &mut Vec<u8>) {
+        self.position.put(bytes);
+        bytes.put_u8(self.is_ahead.into());
+        bytes.put_i64(self.settled_ms);
+    }
+
+    /// `None` if the bytes are malformed.
+    #[must_use]
+    pub fn read(mut bytes: &[u8]) -> Option<Self> {
+        Some(RowOrigin {
+            position: RowPosition::read(&mut bytes)?,
+            is_ahead: bytes.try_get_u8().ok()? != 0,
+            settled_ms: bytes.try_get_i64().ok()?,
+        })
+    }
+}
+
+impl RowPosition {
+    pub fn put(self, bytes: &mut Vec<u8>) {
+        bytes.put_i64(self.time_ms);
+        bytes.put_u64(self.source);
+    }
+
+    /// `None` if the bytes are malformed.
+    pub fn read(bytes: &mut &[u8]) -> Option<Self> {
+        Some(RowPosition {
+            time_ms: bytes.try_get_i64().ok()?,
+            source: bytes.try_get_u64().ok()?,
+        })
+    }
+}
 
 impl StateAction {
     /// Whether it takes and gives the rows of a table. A record that it rejects still deletes its row.
@@ -17,7 +74,10 @@ impl StateAction {
     pub fn has_rows(&self) -> bool {
         matches!(
             self,
-            StateAction::Rows(_) | StateAction::GroupRows(_) | StateAction::JoinRows(_) | StateAction::CompleteRows
+            StateAction::Rows(_)
+                | StateAction::GroupRows(_)
+                | StateAction::JoinRows(_)
+                | StateAction::CompleteRows { .. }
         )
     }
 }
@@ -26,7 +86,7 @@ impl StateStep {
     /// Whether the file has it as a step. The compiler adds the others.
     #[must_use]
     pub fn is_written(&self) -> bool {
-        !matches!(self.action, StateAction::Rows(_) | StateAction::CompleteRows)
+        !matches!(self.action, StateAction::Rows(_) | StateAction::CompleteRows { .. })
     }
 
     /// Whether it only remembers where the rows of the step before it were sent.
@@ -49,6 +109,12 @@ impl Stage {
         self.before.iter().any(|step| step.action.begins_table())
     }
 
+    /// Whether a record without a key in its first output is a TRUNCATE, which must go to every partition.
+    #[must_use]
+    pub fn writes_truncations(&self) -> bool {
+        self.writes_as.is_some() && self.steps().any(|step| step.action.read_format().is_some())
+    }
+
     /// Whether the records of its first output are rows.
     #[must_use]
     pub fn writes_rows(&self) -> bool {
@@ -59,6 +125,6 @@ impl Stage {
 impl Action {
     #[must_use]
     pub fn begins_table(&self) -> bool {
-        matches!(self, Action::Table { .. })
+        matches!(self, Action::Table { .. } | Action::JoinedTable(_))
     }
 }

@@ -76,9 +76,10 @@ pub fn compile(pipeline: &Pipeline, module: &dyn Fn(&str) -> Option<ModuleInfo>)
         table: None,
     };
     for (index, step) in (0_u16..).zip(&pipeline.steps) {
-        match compiler.table {
-            Some(_) => compiler.add_to_table(index, step),
-            None => compiler.add_step(index, step),
+        if compiler.table.is_some() {
+            compiler.add_to_table(index, step);
+        } else {
+            compiler.add_step(index, step);
         }
     }
     compiler.end_table();
@@ -204,12 +205,17 @@ impl Compiler<'_> {
 
     /// Ends the open stage, and the right side of a join, in a new topic. The next stage reads it.
     fn repartition(&mut self, name: &str, order: Order, right: Option<Draft>) {
-        let topic = format!("{}{REPARTITION_SUFFIX}", processor_name(self.pipeline, name));
-        let topic = TopicName::new(&topic).expect("a processor's name leaves room for a suffix");
-
         // In a tie of times, the later writer comes first.
         let mut drafts = self.open.clone().for_each_source(self.pipeline);
         drafts.reverse();
+        self.open = self.reader_of(name, order, drafts, right);
+    }
+
+    /// Finishes the writers of a new repartition topic, and begins the stage that reads it.
+    fn reader_of(&mut self, name: &str, order: Order, mut drafts: Vec<Draft>, right: Option<Draft>) -> Draft {
+        let topic = format!("{}{REPARTITION_SUFFIX}", processor_name(self.pipeline, name));
+        let topic = TopicName::new(&topic).expect("a processor's name leaves room for a suffix");
+
         let left_count = drafts.len();
         drafts.extend(right);
 
@@ -219,7 +225,7 @@ impl Compiler<'_> {
             side: (left_count > 1).then_some(u8::from(index >= left_count)),
         };
         let writers = drafts.iter().enumerate().map(writer).collect();
-        self.open = Draft::new(self.pipeline, name, &topic, Source::Repartition { writers, order });
+        let reader = Draft::new(self.pipeline, name, &topic, Source::Repartition { writers, order });
 
         for (index, mut draft) in (0_u8..).zip(drafts) {
             draft.deployment.output = topic.clone();
@@ -227,9 +233,11 @@ impl Compiler<'_> {
             self.stages.push(draft.finish());
         }
         self.repartition_topics.push(topic);
+        reader
     }
 
-    fn right_side(&self, index: u16, step: &Step, join: &Join) -> Draft {
+    /// The stage that writes the other topic to a join. With a format, a stage before it is finished here.
+    fn right_side(&mut self, index: u16, step: &Step, join: &Join) -> Draft {
         let pipeline = self.pipeline;
         let name = format!("{}.right", step.state_name());
         let time = join.time.as_deref().or(pipeline.time.as_deref());
@@ -240,9 +248,15 @@ impl Compiler<'_> {
         };
         let mut right = Draft::of_topic(pipeline, &name, &join.topic, time, start);
         right.deployment.max_future_ms = max_future_ms(pipeline, join.operation.grace_ms());
-        if let Some(format) = join.format {
-            right.push(index, Action::ReadJoinedRow(format));
+
+        // The steps of a table delete the row of a record that they reject.
+        if join.format.is_some() || self.table.is_some() {
+            right.push(index, Action::JoinedTable(join.format));
         }
+        if join.format.is_some() {
+            right = self.complete_joined_rows(index, step, right);
+        }
+
         right.push(index, Action::PrepareJoin(join.key.clone()));
         right.stage.keeps_keyless = join.keeps_keyless()[1];
         right

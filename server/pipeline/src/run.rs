@@ -180,9 +180,9 @@ pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
         return Ok(None);
     };
     let has_typed_keys = deployment.stage.as_ref().is_some_and(|stage| stage.stores_typed_keys);
-    let label = |kind| Label {
+    let label = Label {
         index: state.index,
-        kind,
+        kind: state.kind(),
     };
 
     Ok(match &state.action {
@@ -193,21 +193,14 @@ pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
         )?))),
         StateAction::Dedupe { within_ms } => Some(Plugin::Transform(Box::new(Dedupe::new(state.index, *within_ms)))),
         StateAction::Join { field } => Some(Plugin::Joiner(Box::new(Join::new(state.index, field)))),
-        StateAction::Rows(target) => Some(Plugin::Transform(Box::new(Rows {
-            label: label("table"),
-            target: *target,
-        }))),
-        StateAction::CompleteRows => Some(Plugin::Transform(Box::new(Completion { label: label("table") }))),
+        StateAction::Rows(target) => Some(Plugin::Transform(Box::new(Rows { label, target: *target }))),
+        StateAction::CompleteRows { .. } => Some(Plugin::Transform(Box::new(Completion::new(label)))),
         StateAction::GroupRows(fields) => {
-            let fields = aggregate::compile(label("aggregate"), fields)?;
-            Some(Plugin::Transform(Box::new(Groups::new(
-                label("aggregate"),
-                fields,
-                has_typed_keys,
-            ))))
+            let fields = aggregate::compile(label, fields)?;
+            Some(Plugin::Transform(Box::new(Groups::new(label, fields, has_typed_keys))))
         }
         StateAction::JoinRows(join) => Some(Plugin::Transform(Box::new(Partners::new(
-            label("join"),
+            label,
             join.clone(),
             has_typed_keys,
         )))),

@@ -10,6 +10,8 @@ use bytes::{Bytes, BytesMut};
 use model::{Arrivals, Offset, PartitionIndex, Timestamp};
 
 use crate::columns::{self, ARENA_BYTES_MAX, ColumnsError, NULL, ROWS_MAX};
+use crate::error::lossy;
+use crate::output::Header;
 use crate::schemas::Originals;
 
 /// Unvalidated batch columns, as defined in the WIT interface.
@@ -263,6 +265,16 @@ impl<'a> Row<'a> {
                 columns::bytes_at(&columns.header_spans, 2 * header + 1, &columns.arena),
             )
         })
+    }
+
+    /// A copy of the headers. Invalid UTF-8 in names is replaced.
+    #[must_use]
+    pub fn copied_headers(&self) -> Vec<Header> {
+        let header = |(name, value): (&[u8], Option<&[u8]>)| Header {
+            name: lossy(name).into_owned().into(),
+            value: value.map(Bytes::copy_from_slice),
+        };
+        self.headers().map(header).collect()
     }
 }
 

@@ -1,7 +1,5 @@
 //! Builds the results of a join (`joining`, optionally with `keying`). The caller finds the pairs and keeps the state.
 
-use bytes::Bytes;
-
 use crate::batch::Batch;
 use crate::error::{CallError, Rejection};
 use crate::keying::Keying;
@@ -15,11 +13,6 @@ pub trait Joiner: Send {
 
     /// See [`Transform::forget`](crate::Transform::forget).
     fn forget(&mut self) {}
-
-    /// The value to store for a right row that lacks a part of itself. `previous` is the value that its key has so far.
-    fn complete(&self, row: Bytes, _previous: Option<Bytes>) -> Bytes {
-        row
-    }
 
     /// `matches` holds a left and a right row for each match, with [`NULL`](crate::NULL) for a missing side. Origins
     /// and rejections refer to a match.

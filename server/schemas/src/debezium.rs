@@ -15,6 +15,25 @@ use crate::tree::{Members, Tree};
 use crate::value::ValueError;
 use columns::{convert, is_unavailable};
 
+/// What a record says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    pub change: Change,
+    /// The connector, the database, the schema and the table. A topic can have the events of several tables.
+    pub table: String,
+    /// When the connector has made the event. It orders the events of different partitions more finely than their timestamps do.
+    pub time_ns: Option<i64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// The new row of the record's key.
+    Row(Row),
+    Deletion,
+    /// All earlier rows of the table are deleted. The record has no key.
+    Truncation,
+}
+
 /// A row as JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
@@ -38,10 +57,6 @@ impl Row {
 /// Why a record changes no row.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EventError {
-    #[error(
-        "a TRUNCATE names no rows, so it cannot delete them; use DELETE in the database, or copy the table to a new topic"
-    )]
-    Truncate,
     #[error("the event is a message, not the change of a row")]
     Message,
     #[error("the event has an unknown `op`; expected r, c, u or d")]
@@ -60,36 +75,52 @@ pub enum EventError {
     Misfit(ValueError),
 }
 
-/// The row that a value gives to its key. `None` deletes the row.
+/// Reads the value of a record.
 ///
 /// # Errors
-/// If the value is not the change of a row.
-pub fn row(value: Option<&[u8]>) -> Result<Option<Row>, EventError> {
-    let Some(value) = value else { return Ok(None) };
-    let (mut event, schema) = unwrapped(parse(value).ok_or(EventError::NotJson)?);
-    if event == Tree::Null {
-        return Ok(None);
-    }
+/// If it is not the change of a table.
+pub fn event(value: Option<&[u8]>) -> Result<Event, EventError> {
+    let whole = value.map_or(Some(Tree::Null), parse).ok_or(EventError::NotJson)?;
+    let (mut event, schema) = unwrapped(whole);
 
-    match event.get("op").and_then(Tree::text).ok_or(EventError::NoEvent)? {
-        "r" | "c" | "u" => {}
-        "d" => return Ok(None),
-        "t" => return Err(EventError::Truncate),
-        "m" => return Err(EventError::Message),
-        _ => return Err(EventError::UnknownOperation),
-    }
+    let change = match event.get("op").and_then(Tree::text) {
+        Some("r" | "c" | "u") => Change::Row(row(&mut event, schema.as_ref())?),
+        Some("d") => Change::Deletion,
+        Some("t") => Change::Truncation,
+        Some("m") => return Err(EventError::Message),
+        Some(_) => return Err(EventError::UnknownOperation),
+        None if event == Tree::Null => Change::Deletion,
+        None => return Err(EventError::NoEvent),
+    };
 
-    let Some(mut after @ Tree::Object(_)) = take(&mut event, "after") else {
+    let name = |part| event.get("source")?.get(part)?.text();
+    let table = ["name", "db", "schema", "table"].map(|part| name(part).unwrap_or_default());
+    let time_in = |(field, unit_ns): (&str, i64)| match event.get(field)? {
+        Tree::Integer(time) => time.checked_mul(unit_ns),
+        _ => None,
+    };
+
+    Ok(Event {
+        change,
+        table: table.join("\0"),
+        time_ns: [("ts_ns", 1), ("ts_us", 1_000), ("ts_ms", 1_000_000)]
+            .into_iter()
+            .find_map(time_in),
+    })
+}
+
+fn row(event: &mut Tree, schema: Option<&Tree>) -> Result<Row, EventError> {
+    let Some(mut after @ Tree::Object(_)) = take(event, "after") else {
         return Err(EventError::NoRow);
     };
-    if let Some(of_after) = schema.as_ref().and_then(|schema| columns::field_of(schema, "after")) {
+    if let Some(of_after) = schema.and_then(|schema| columns::field_of(schema, "after")) {
         convert(of_after, &mut after).map_err(|error| EventError::Misfit(*error))?;
     }
 
-    Ok(Some(Row {
+    Ok(Row {
         is_incomplete: after.members().iter().any(|(_, column)| is_unavailable(column)),
         json: after.to_string(),
-    }))
+    })
 }
 
 /// The JSON of a key, without its schema. `None` if it is no JSON, as with a converter that writes text.

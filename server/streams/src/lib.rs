@@ -6,6 +6,7 @@
 pub mod changelog;
 pub mod definition;
 pub mod emit;
+pub mod parts;
 pub mod pipeline_trial;
 mod rejections;
 pub mod store;

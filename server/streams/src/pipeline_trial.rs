@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use deployment::closing::ClosingRequest;
-use deployment::stage::{Source, StageSteps, StepCounts};
+use deployment::stage::{Source, Stage, StageSteps, StepCounts};
 use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
 use model::{Monotonic, Offset, PartitionIndex, Timestamp, TopicName};
@@ -246,13 +246,13 @@ impl<'a> PipelineTrial<'a> {
         self.runs[index].task.query(query).map_err(failure)
     }
 
-    /// The number of keys that a task has committed to its changelog, and not deleted.
+    /// The records that a task has committed to its changelog, and not deleted.
     ///
     /// # Panics
     /// If there is no such task.
     #[must_use]
-    pub fn stored_keys(&self, index: usize) -> usize {
-        self.runs[index].changelog.len()
+    pub fn changelog(&self, index: usize) -> &BTreeMap<Bytes, Bytes> {
+        &self.runs[index].changelog
     }
 
     /// Moves the clock, and runs no task.
@@ -451,6 +451,7 @@ impl<'a> PipelineTrial<'a> {
         let run = &self.runs[index];
         let ((name, deployment), emit) = (&self.stages[run.stage], run.task.options().definition.emit());
         let is_repartitioning = deployment.stage.as_ref().is_some_and(|it| it.writes_as.is_some());
+        let writes_truncations = deployment.stage.as_ref().is_some_and(Stage::writes_truncations);
         let (count, size_bytes) = &mut self.written;
         *count += delivery.results.len() + delivery.dead_letters.len() + delivery.late.len();
         for result in delivery.results {
@@ -464,7 +465,12 @@ impl<'a> PipelineTrial<'a> {
                 headers: of_window.into_iter().flatten().chain(result.headers).collect(),
             };
             *size_bytes += record.size_bytes();
-            if self.topics.partition_count(topic) > 0 {
+            let partitions = self.topics.partition_count(topic);
+            if writes_truncations && result.output == 0 && record.key.is_none() {
+                for partition in (0..partitions.cast_signed()).map(PartitionIndex::new) {
+                    self.topics.append(topic, Some(partition), record.clone())?;
+                }
+            } else if partitions > 0 {
                 self.topics.append(topic, result.partition, record.clone())?;
             }
             if !is_repartitioning || result.output != 0 {

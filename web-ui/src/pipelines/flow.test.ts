@@ -36,6 +36,14 @@ it("processors without a step of their own are not left out", () => {
   expect(inlets([], ["source - in"]).ways).toEqual(["source"]);
 });
 
+it("a join with a format has a processor that keeps the rows of its topic", () => {
+  expect(inlets(["join buyer customers"], ["source 0 in", "buyer.right 0 customers", "buyer.read 0", "buyer 0"])).toEqual({
+    ways: ["source buyer.read buyer", ""],
+    rights: ["buyer.right", undefined],
+    rejecters: ["source buyer.right buyer.read buyer", ""],
+  });
+});
+
 it("the processors that track a table's rows follow their last step", () => {
   const steps = ["key source", "table source", "join buyer customers", "key buyer", "aggregate sum", "filter sum"];
   const stages = ["source 1 in", "table 1", "right 2 customers", "buyer 3", "buyer.rows 3", "sum 5", "sum.rows 5"];

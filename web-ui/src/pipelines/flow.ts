@@ -41,11 +41,15 @@ export function inletsOf<S extends Stage>(inputs: string[], steps: Step[], stage
   const positions = steps.map(({ processor }) => stages.findIndex(({ name }) => name === processor));
   if (positions.includes(-1)) return [...steps.map(() => NO_INLET), NO_INLET];
 
+  // With a format, a second processor is between the topic of a join and the join.
   const rights = steps.map(({ kind, topics }, index) => {
-    const before = stages[(positions[index] ?? 0) - 1];
-    return kind === "join" && before !== undefined && topics.includes(before.input) ? before : undefined;
+    const position = positions[index] ?? 0;
+    const before = kind === "join" ? stages.slice(Math.max(0, position - 2), position) : [];
+    const isFirst = (stage: S, at: number) => topics.includes(stage.input) && before.slice(at + 1).every(({ name }) => name.endsWith(".read"));
+    const first = before.findLastIndex(isFirst);
+    return first === -1 ? [] : before.slice(first);
   });
-  const line = stages.filter((stage) => !rights.includes(stage));
+  const line = stages.filter((stage) => !rights.flat().includes(stage));
   const sources = line.filter(({ input }) => inputs.includes(input));
   const trackers = line.filter((stage) => !sources.includes(stage) && !steps.some(({ processor }) => processor === stage.name));
   const trackersAfter = (index: number) => trackers.filter(({ last_step: last }) => last === index);
@@ -60,13 +64,13 @@ export function inletsOf<S extends Stage>(inputs: string[], steps: Step[], stage
     const runners = runnersOf(index);
     const previous = runnersOf(index - 1);
     const reader = runners[0] === previous[0] ? undefined : runners[0];
-    const right = rights[index];
+    const [right, ...readers] = rights[index] ?? [];
 
     // The processors before a step with state prepare its records, and a tracker writes the rows of the step before it.
-    const rejecting = new Set([...previous, right, ...runners, ...trackersAfter(index)]);
+    const rejecting = new Set([...previous, right, ...readers, ...runners, ...trackersAfter(index)]);
     const rejecters = stages.filter((stage) => rejecting.has(stage)).map(({ name }) => name);
 
-    return { sources: index === 0 ? sources : [], trackers: trackersAfter(index - 1), reader, right, rejecters };
+    return { sources: index === 0 ? sources : [], trackers: [...trackersAfter(index - 1), ...readers], reader, right, rejecters };
   });
   return [...inlets, { ...NO_INLET, sources: steps.length === 0 ? sources : [], trackers: trackersAfter(steps.length - 1) }];
 }

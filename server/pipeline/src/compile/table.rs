@@ -1,12 +1,13 @@
 //! Compiles the steps of a table. [`deployment::table`] draws the stages.
 
 use deployment::operation::{JoinKind, JoinSpec, Operation, WindowSpec};
-use deployment::stage::{self, Action, Order, RowFormat, RowJoin, RowTarget, StateAction, Template};
+use deployment::stage::{Action, Order, RowFormat, RowJoin, RowTarget, StateAction, StateStep, Template};
 
-use super::{Compiler, State};
+use super::{Compiler, Draft, State};
 use crate::file::chain::{Aggregator, Body, Step};
 
 /// The steps since `table`, or since its last aggregate or join. One step with state tracks the rows that they give.
+#[derive(Clone)]
 pub(super) struct Segment {
     /// Of that step.
     name: String,
@@ -28,7 +29,8 @@ impl Compiler<'_> {
         });
         let (is_windowed, mut order) = match origin.map(|step| &step.body) {
             Some(Body::Aggregate { operation, .. }) => {
-                (operation.window != Some(WindowSpec::Global {}), Order::Arrival)
+                let has_windows = operation.window != Some(WindowSpec::Global {});
+                (has_windows && format.is_none(), Order::Arrival)
             }
             Some(Body::Join(_)) => (false, Order::Arrival),
             _ => (false, Order::Strict),
@@ -36,7 +38,7 @@ impl Compiler<'_> {
 
         self.open.push(index, Action::Table { is_windowed, format });
         if format.is_some() {
-            let state = State::new(StateAction::CompleteRows, Operation::default());
+            let state = State::new(StateAction::CompleteRows { is_joined: false }, Operation::default());
             self.add_state(
                 index,
                 &format!("{}.read", step.state_name()),
@@ -68,33 +70,27 @@ impl Compiler<'_> {
                 }
             }
             Body::Join(join) => {
-                let on = join
-                    .on
-                    .clone()
-                    .unwrap_or_else(|| Template::Expression("key".to_owned()));
-                self.open.push(index, Action::PrepareRows(Some(on)));
+                let own_key = Template::Expression("key".to_owned());
+                self.open
+                    .push(index, Action::PrepareRows(join.on.clone().or(Some(own_key))));
                 self.track_rows(index - 1, RowTarget::Join);
 
                 let action = StateAction::JoinRows(RowJoin {
                     topic: join.topic.clone(),
-                    kind: join.operation.join.as_ref().map_or(JoinKind::Inner, kind_of),
+                    kind: join.operation.join.as_ref().map_or(JoinKind::Inner, JoinSpec::kind),
                     field: join.field.clone(),
                 });
-
                 // Only the time tells which of two records for a key of the other topic is the later one, so the order is strict.
-                let mut right = self.right_side(index, step, join);
-                let marker = Action::Table {
-                    is_windowed: false,
-                    format: None,
-                };
-                let last = right.stage.before.len() - 1;
-                right.stage.before.insert(last, stage::Step { index, action: marker });
                 State {
-                    right: Some(right),
+                    right: Some(self.right_side(index, step, join)),
                     ..State::new(action, Operation::default())
                 }
             }
-            _ => return self.add_without_state(index, step),
+            _ => {
+                let segment = self.table.as_mut().expect("the compiler is in a table");
+                segment.needs_tracking |= step.kind == "filter" || step.is_script();
+                return self.add_step(index, step);
+            }
         };
 
         self.add_state(index, step.state_name(), false, state);
@@ -113,26 +109,24 @@ impl Compiler<'_> {
         }
     }
 
-    fn add_without_state(&mut self, index: u16, step: &Step) {
-        self.add_step(index, step);
-
-        if let Some(segment) = &mut self.table {
-            segment.needs_tracking |= step.kind == "filter" || step.is_script();
-        }
+    /// Sends the events of a join's topic through a stage that keeps their rows.
+    pub(super) fn complete_joined_rows(&mut self, index: u16, step: &Step, events: Draft) -> Draft {
+        let name = format!("{}.read", step.state_name());
+        let mut rows = self.reader_of(&name, Order::Strict, vec![events], None);
+        rows.stage.state = Some(StateStep {
+            index,
+            name,
+            action: StateAction::CompleteRows { is_joined: true },
+            layout: None,
+            is_script: false,
+        });
+        rows
     }
 
     /// Ends the segment, whose last step has this index.
     fn track_rows(&mut self, index: u16, target: RowTarget) {
-        let Segment { name, order, .. } = self.table.take().expect("the compiler is in a table");
+        let Segment { name, order, .. } = self.table.clone().expect("the compiler is in a table");
         let state = State::new(StateAction::Rows(target), Operation::default());
         self.add_state(index, &name, false, State { order, ..state });
-    }
-}
-
-fn kind_of(join: &JoinSpec) -> JoinKind {
-    match join {
-        JoinSpec::StreamTable { kind, .. }
-        | JoinSpec::StreamStream { kind, .. }
-        | JoinSpec::TableTable { kind, .. } => *kind,
     }
 }

@@ -85,7 +85,7 @@ pub(crate) fn of_action(action: &Action, routes: &[TopicName]) -> (&'static str,
             let format = format.map_or_else(String::new, |format| format!(" ({})", of_row_format(Some(format))));
             format!("{topic}{format} by {} as {field}", of_template(key))
         }
-        Action::ReadJoinedRow(format) => of_row_format(Some(*format)),
+        Action::JoinedTable(format) => of_row_format(*format),
         Action::Wasm { name, .. } => name.clone(),
         Action::PrepareAggregate => String::new(),
         Action::PrepareDedupe(id) => of_template(id),

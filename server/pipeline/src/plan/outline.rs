@@ -76,9 +76,10 @@ impl<'a> Outline<'a> {
             let deployment = outline.last;
             outline.add_steps(stage.before.iter().map(|step| &step.action), &mut id);
             if let Some(step) = &stage.state {
-                let mut all = stages.iter().copied();
-                let right = all.find(|&(other, stage)| is_right(stage) && other.output == deployment.input);
-                let right = right.map(|(_, stage)| stage);
+                let right = Vec::from_iter(right_sides.iter().copied().filter(|right| {
+                    matches!(step.action, StateAction::Join { .. } | StateAction::JoinRows(_))
+                        && right.steps().all(|of_right| of_right.index == step.index)
+                }));
                 outline.states.push(State {
                     step,
                     deployment,
@@ -88,9 +89,12 @@ impl<'a> Outline<'a> {
                         .iter()
                         .any(|(writer, stage)| writer.output == deployment.input && stage.keeps_keyless),
                     id: std::mem::take(&mut id),
-                    right_key: right.map(join_key).unwrap_or_default(),
-                    right_format: right.and_then(|right| right.steps().find_map(|step| step.action.read_format())),
-                    right_time: right.and_then(time).unwrap_or_default(),
+                    right_key: right.iter().find_map(|stage| join_key(stage)).unwrap_or_default(),
+                    right_format: right
+                        .iter()
+                        .flat_map(|stage| stage.steps())
+                        .find_map(|step| step.action.read_format()),
+                    right_time: right.iter().find_map(|stage| time(stage)).unwrap_or_default(),
                 });
             }
             outline.add_steps(stage.after.iter().map(|step| &step.action), &mut id);
@@ -137,7 +141,7 @@ impl State<'_> {
             StateAction::Rows(RowTarget::Output) => "a table that is written",
             StateAction::Rows(RowTarget::Aggregate) => "a table that is aggregated",
             StateAction::Rows(RowTarget::Join) => "a table that is joined",
-            StateAction::CompleteRows => "a table of change events",
+            StateAction::CompleteRows { .. } => "a table of change events",
             StateAction::GroupRows(_) => "an aggregate of a table",
             StateAction::JoinRows(_) => "a join of a table",
         }
@@ -193,15 +197,15 @@ pub(super) fn is_same_config(one: &BTreeMap<String, String>, other: &BTreeMap<St
     names.all(|name| name == LINES_ABOVE || one.get(name) == other.get(name))
 }
 
-/// The stages that read the topic of a join.
+/// The stages between the topic of a join and that join.
 fn right_sides(stages: &[(ProcessorName, Deployment)]) -> Vec<&Stage> {
     let mut names = Vec::new();
     for stage in stages.iter().flat_map(|(_, deployment)| &deployment.stage) {
         if let Source::Repartition { writers, .. } = &stage.source {
-            let right = writers
-                .iter()
-                .zip(Writer::sides(writers))
-                .filter(|(_, side)| *side == 1);
+            let action = stage.state.as_ref().map(|state| &state.action);
+            let is_on_right = action == Some(&StateAction::CompleteRows { is_joined: true });
+            let sides = writers.iter().zip(Writer::sides(writers));
+            let right = sides.filter(|(_, side)| *side == 1 || is_on_right);
             names.extend(right.map(|(writer, _)| &writer.processor));
         }
     }
@@ -218,10 +222,9 @@ fn time(stage: &Stage) -> Option<&str> {
     }
 }
 
-fn join_key(right: &Stage) -> String {
-    let key = right.steps().find_map(|step| match &step.action {
-        Action::PrepareJoin(key) => key.as_ref(),
+fn join_key(right: &Stage) -> Option<String> {
+    right.steps().find_map(|step| match &step.action {
+        Action::PrepareJoin(key) => Some(key.as_ref().map_or_else(|| "none".to_owned(), of_template)),
         _ => None,
-    });
-    key.map_or_else(|| "none".to_owned(), of_template)
+    })
 }

@@ -12,9 +12,8 @@ use std::sync::PoisonError;
 use bytes::Bytes;
 use deployment::stage::{DEDUPE_KEY_HEADER, DEDUPE_STORE};
 use model::Timestamp;
-use plugin::error::lossy;
 use plugin::state::{Clock, SharedState, State, StateError, Timer};
-use plugin::{Batch, CallError, Header, Output, OutputRow, Rejection, Row, Transform, Trap, TrapKind};
+use plugin::{Batch, CallError, Output, OutputRow, Rejection, Row, Transform, Trap, TrapKind};
 use streams::window::TIME_MS_MAX;
 
 use super::Label;
@@ -134,11 +133,7 @@ fn kept_times(id: &[u8], state: &mut dyn State) -> Result<Vec<i64>, StateError> 
 
 /// The record as it was before it got its id as the key.
 fn restored(origin: u32, row: &Row<'_>) -> OutputRow {
-    let mut headers = Vec::new();
-    for (name, value) in row.headers() {
-        let (name, value) = (lossy(name).into_owned().into(), value.map(Bytes::copy_from_slice));
-        headers.push(Header { name, value });
-    }
+    let mut headers = row.copied_headers();
     let key = match headers.iter().rposition(|it| it.name == DEDUPE_KEY_HEADER) {
         Some(at) => headers.remove(at).value,
         None => row.shared_key(),

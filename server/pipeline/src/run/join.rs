@@ -1,6 +1,5 @@
 //! The result of a join: the left value, with the right one or null as a field. The task adds headers and writes tombstones.
 
-use bytes::Bytes;
 use expression::{Budget, Payload};
 use plugin::{Batch, CallError, Joiner, NULL, Output, OutputRow, Rejection, Row};
 
@@ -22,10 +21,6 @@ impl Join {
 }
 
 impl Joiner for Join {
-    fn complete(&self, row: Bytes, previous: Option<Bytes>) -> Bytes {
-        schemas::debezium::complete(&row, previous.as_deref()).into()
-    }
-
     fn join(
         &mut self,
         left: &Batch,

@@ -198,13 +198,6 @@ impl Keying for PlainKeys<dyn WindowAggregator> {
 }
 
 impl Joiner for PlainKeys<dyn Joiner> {
-    fn complete(&self, row: Bytes, previous: Option<Bytes>) -> Bytes {
-        let plain = value_before_join(row.clone());
-        let mark = &row[..row.len() - plain.len()];
-        let completed = self.inner.complete(plain, previous.map(value_before_join));
-        [mark, &completed].concat().into()
-    }
-
     fn forget(&mut self) {
         self.inner.forget();
     }

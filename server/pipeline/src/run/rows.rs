@@ -5,31 +5,93 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use bytes::Buf;
 use expression::{Budget, Computed, Payload};
-use schemas::debezium::{self, EventError, Row};
+use model::Timestamp;
+use schemas::debezium::{self, Event, EventError};
 use serde_json::value::RawValue;
+use sha2::{Digest as _, Sha256};
 
-/// What an event of Debezium does to its table.
+/// An event of Debezium, with the key of its row.
 #[derive(Debug)]
-pub struct Change {
-    /// As a `key` step would write it.
-    pub key: Vec<u8>,
+pub(super) struct Change {
+    /// As a `key` step would write it. A TRUNCATE has none.
+    pub key: Option<Vec<u8>>,
     /// Whether the key is the JSON of a value that is no string.
     pub is_json_key: bool,
-    /// `None` deletes the row.
-    pub row: Option<Row>,
+    pub event: Event,
+}
+
+/// Where an event stands among the others of its table. A TRUNCATE is in one partition, and must be ordered with the rows of all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EventPlace {
+    /// A hash of [`Event::table`].
+    pub table: u64,
+    pub time_ns: i64,
+    /// The partition that has the event, and a number that rises in it.
+    pub source: u64,
+    pub sequence: i64,
 }
 
 impl Change {
     /// Takes JSON, so a key or a value that has a registered schema must be decoded.
-    ///
-    /// # Errors
-    /// If the record changes no row.
-    pub fn of(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Self, EventError> {
-        // A TRUNCATE has no key either, and its own error says more.
-        let row = debezium::row(value)?;
+    pub(super) fn of(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Self, EventError> {
+        let event = debezium::event(value)?;
+        if event.change == debezium::Change::Truncation {
+            return Ok(Change {
+                key: None,
+                is_json_key: false,
+                event,
+            });
+        }
+
         let (key, is_json_key) = event_key(key.ok_or(EventError::NoKey)?)?;
-        Ok(Change { key, is_json_key, row })
+        Ok(Change {
+            key: Some(key),
+            is_json_key,
+            event,
+        })
+    }
+}
+
+impl EventPlace {
+    /// `timestamp` stands in for an event without a time.
+    #[must_use]
+    pub fn new(event: &Event, timestamp: Timestamp, source: u64, sequence: i64) -> Self {
+        EventPlace {
+            table: (&Sha256::digest(&event.table)[..]).get_u64(),
+            time_ns: event.time_ns.unwrap_or(timestamp.millis().saturating_mul(1_000_000)),
+            source,
+            sequence,
+        }
+    }
+
+    /// Whether both events are of one table, and this is the earlier one. In one partition, the connector's clock does not matter.
+    #[must_use]
+    pub fn precedes(&self, other: &EventPlace) -> bool {
+        let is_earlier = if self.source == other.source {
+            self.sequence < other.sequence
+        } else {
+            self.time_ns < other.time_ns
+        };
+        self.table == other.table && is_earlier
+    }
+}
+
+/// The last TRUNCATE of each table in the topic of a lookup.
+#[derive(Default)]
+pub struct Truncations(BTreeMap<u64, EventPlace>);
+
+impl Truncations {
+    pub fn note(&mut self, truncation: EventPlace) {
+        if !self.has_deleted(&truncation) {
+            self.0.insert(truncation.table, truncation);
+        }
+    }
+
+    #[must_use]
+    pub fn has_deleted(&self, row: &EventPlace) -> bool {
+        self.0.get(&row.table).is_some_and(|last| row.precedes(last))
     }
 }
 

@@ -139,7 +139,6 @@ impl Compiled {
                 Template::new(key)?,
                 field.clone(),
             ),
-            Action::ReadJoinedRow(RowFormat::Debezium) => Work::ReadDebezium,
             Action::Wasm {
                 name,
                 module,
@@ -167,6 +166,7 @@ impl Compiled {
             Action::Table { is_windowed, .. } => Work::Table {
                 is_windowed: *is_windowed,
             },
+            Action::JoinedTable(_) => Work::Table { is_windowed: false },
             Action::PrepareRows(on) => Work::PrepareRows(on.as_ref().map(Template::new).transpose()?),
         };
         Ok(Compiled::Native(Step {
@@ -178,14 +178,10 @@ impl Compiled {
 }
 
 impl Step {
-    /// The part of a `table` with a format that comes before the row enters the table.
+    /// The part of a `table` or a `join` with a format that comes before the row enters the table.
     pub(super) fn reading_rows(step: &stage::Step) -> Option<Self> {
-        let Action::Table {
-            format: Some(RowFormat::Debezium),
-            ..
-        } = step.action
-        else {
-            return None;
+        let work = match step.action.read_format()? {
+            RowFormat::Debezium => Work::ReadDebezium,
         };
         Some(Step {
             label: Label {
@@ -193,7 +189,7 @@ impl Step {
                 kind: step.action.kind(),
             },
             is_in_table: true,
-            work: Work::ReadDebezium,
+            work,
         })
     }
 

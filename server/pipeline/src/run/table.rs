@@ -5,39 +5,47 @@
 //!   table.window   | start i64 | end i64 |     for the results of windows, whose id is their key and this
 //!   table.target   the group or the partner's key, on the way to `Rows`
 //!   table.change   | kind u8 | version i64 |   on the way through a join
+//!   table.event    | 1 if columns are left out, u8 | table u64 | time i64 |   on the way to `Completion`
+//!   table.origin   see `RowOrigin`
 //! ```
-//! These are in repartition topics and in the state, so their form must not change. No result has them.
+//! All but the last are in repartition topics and in the state, so their form must not change. No result has them.
 
 mod completion;
 mod groups;
 mod join;
+mod overtaking;
 mod rows;
 pub(super) mod steps;
 
-pub(super) use completion::Completion;
+pub(super) use completion::{Completion, EventHeader};
 pub(super) use groups::Groups;
 pub(super) use join::Partners;
 pub(super) use rows::Rows;
 
 use bytes::{Buf, BufMut, Bytes};
-use deployment::stage::INCOMPLETE_HEADER;
-use plugin::error::lossy;
-use plugin::state::{KeyRange, StateError};
+use deployment::table::ORIGIN_HEADER;
+use model::Timestamp;
+use plugin::state::{Clock, KeyRange, State, StateError, Timer};
 use plugin::{Header, Row, Trap, TrapKind};
 
 const KEY: &str = "table.key";
 const WINDOW: &str = "table.window";
 const TARGET: &str = "table.target";
 const CHANGE: &str = "table.change";
+pub(super) const EVENT_HEADER: &str = "table.event";
 
 /// The longest key of a row, a group or a partner. Two of them and an order become one key of the state.
 const KEY_BYTES_MAX: usize = 4_096;
 /// A call of a task can store a row of this size, with its keys.
 const ROW_BYTES_MAX: usize = 400 << 10;
+/// One call gives results for at most so many stored rows.
+const STORED_ROWS_PER_CALL_MAX: usize = 4_096;
 
 /// Whether only the stages of a table may see this header.
 pub(crate) fn is_internal(name: &[u8]) -> bool {
-    [KEY, WINDOW, TARGET, CHANGE].iter().any(|own| name == own.as_bytes())
+    [KEY, WINDOW, TARGET, CHANGE, EVENT_HEADER, ORIGIN_HEADER]
+        .iter()
+        .any(|own| name == own.as_bytes())
 }
 
 /// The id of the row that a record changes.
@@ -53,11 +61,6 @@ fn find<'a>(mut headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>, nam
     headers.find(|(other, _)| *other == name.as_bytes())?.1
 }
 
-/// See [`INCOMPLETE_HEADER`].
-fn is_incomplete(row: &Row<'_>) -> bool {
-    row.headers().any(|(name, _)| name == INCOMPLETE_HEADER.as_bytes())
-}
-
 fn header(name: &'static str, value: &[u8]) -> Header {
     Header {
         name: name.into(),
@@ -65,18 +68,11 @@ fn header(name: &'static str, value: &[u8]) -> Header {
     }
 }
 
-/// Copies the headers of a row, apart from those with these names.
+/// Copies the headers of a row, apart from its origin and those with these names.
 fn headers_without(row: &Row<'_>, names: &[&str]) -> Vec<Header> {
-    let mut kept = Vec::new();
-    for (name, value) in row.headers() {
-        if names.iter().all(|other| name != other.as_bytes()) {
-            kept.push(Header {
-                name: lossy(name).into_owned().into(),
-                value: value.map(Bytes::copy_from_slice),
-            });
-        }
-    }
-    kept
+    let mut headers = row.copied_headers();
+    headers.retain(|header| header.name != ORIGIN_HEADER && !names.contains(&&*header.name));
+    headers
 }
 
 /// What the keys of all entries of one group, or of one partner, begin with.
@@ -91,6 +87,36 @@ fn range(prefix: &[u8], start: &[u8]) -> KeyRange {
     KeyRange {
         start: Bytes::copy_from_slice(start),
         end: last.map(|at| [&prefix[..at], &[prefix[at] + 1]].concat().into()),
+    }
+}
+
+/// Has the task call the plugin again before it takes the next record.
+fn go_on_later(state: &mut dyn State) -> Result<(), Failure> {
+    Ok(state.set_timer(&Timer {
+        clock: Clock::WallClock,
+        at: Timestamp::default(),
+        key: Bytes::new(),
+        tag: String::new(),
+    })?)
+}
+
+/// How many stored rows a call gives results for. It shrinks while the next steps fail for too many results.
+#[derive(Clone, Copy)]
+struct CallSize(usize);
+
+impl Default for CallSize {
+    fn default() -> Self {
+        CallSize(STORED_ROWS_PER_CALL_MAX)
+    }
+}
+
+impl CallSize {
+    /// See [`plugin::Transform::resize_calls`].
+    fn resize(&mut self, has_failed: bool) -> bool {
+        let before = self.0;
+        let wanted = if has_failed { before / 2 } else { before * 2 };
+        self.0 = wanted.clamp(1, STORED_ROWS_PER_CALL_MAX);
+        self.0 < before
     }
 }
 
@@ -142,6 +168,12 @@ enum Failure {
     Output(#[from] plugin::ColumnsError),
     #[error("the record or the stored row is damaged")]
     Damaged,
+}
+
+impl From<bytes::TryGetError> for Failure {
+    fn from(_: bytes::TryGetError) -> Self {
+        Failure::Damaged
+    }
 }
 
 impl Failure {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use deployment::stage::{RowTarget, Stage, StateAction, Steps};
+use deployment::stage::{RowTarget, Stage, StateAction, StateStep, Steps};
 use deployment::typed_keys::to_plain;
 use deployment::{Deployment, ProcessorName};
 use model::{Offset, PartitionIndex, Timestamp, TopicName};
@@ -217,7 +217,10 @@ impl Run<'_> {
         let stages = self.stages;
         for (at, (_, deployment)) in stages.iter().enumerate() {
             let state = deployment.stage.as_ref().and_then(|stage| stage.state.as_ref());
-            if let Some(state) = state.filter(|state| state.index == index && !state.tracks_rows()) {
+            let is_right_side = |state: &StateStep| state.action == StateAction::CompleteRows { is_joined: true };
+            if let Some(state) =
+                state.filter(|state| state.index == index && !state.tracks_rows() && !is_right_side(state))
+            {
                 // The next stage puts the answers of such a join in order.
                 let last = at + usize::from(matches!(state.action, StateAction::JoinRows(_)));
                 return self.with_state(&stages[..=last], earlier);

@@ -6,10 +6,10 @@ use std::sync::{Arc, PoisonError, RwLock};
 use bytes::Bytes;
 use deployment::stage::{LookupTable, RowFormat};
 use model::{PartitionIndex, Timestamp, TopicName};
-use schemas::debezium::{self, EventError};
+use schemas::debezium::{self, Change, EventError};
 use streams::pipeline_trial::TopicRecord;
 
-use crate::run::rows::{lookup_key, lookup_key_of_event};
+use crate::run::rows::{EventPlace, Truncations, lookup_key, lookup_key_of_event};
 
 /// A clone shares the tables.
 #[derive(Clone, Default)]
@@ -26,11 +26,16 @@ struct Contents {
 
 /// The last record of each key in each partition. The one with the latest timestamp counts.
 #[derive(Default)]
-struct Rows(BTreeMap<Vec<u8>, BTreeMap<PartitionIndex, Version>>);
+struct Rows {
+    versions: BTreeMap<Vec<u8>, BTreeMap<PartitionIndex, Version>>,
+    truncations: Truncations,
+    event_count: i64,
+}
 
 struct Version {
     timestamp: Timestamp,
     value: Result<Option<Bytes>, EventError>,
+    place: Option<EventPlace>,
 }
 
 struct Table {
@@ -56,9 +61,12 @@ impl Tables {
             stored => stored.map(<[u8]>::to_vec),
         };
         if let Some(key) = key {
-            contents
-                .records
-                .put(key, partition, record.timestamp, Ok(record.value.clone()));
+            let version = Version {
+                timestamp: record.timestamp,
+                value: Ok(record.value.clone()),
+                place: None,
+            };
+            contents.records.put(key, partition, version);
         }
     }
 
@@ -72,40 +80,51 @@ impl Tables {
 }
 
 impl Rows {
-    fn put(
-        &mut self,
-        key: Vec<u8>,
-        partition: PartitionIndex,
-        timestamp: Timestamp,
-        value: Result<Option<Bytes>, EventError>,
-    ) {
-        self.0
-            .entry(key)
-            .or_default()
-            .insert(partition, Version { timestamp, value });
+    fn put(&mut self, key: Vec<u8>, partition: PartitionIndex, version: Version) {
+        self.versions.entry(key).or_default().insert(partition, version);
     }
 
     fn put_event(&mut self, partition: PartitionIndex, record: &TopicRecord) {
-        let row = debezium::row(record.value.as_deref());
-        if row == Err(EventError::Truncate) {
-            let versions = self.0.values_mut().flat_map(BTreeMap::values_mut);
-            for version in versions.filter(|version| version.value != Ok(None)) {
-                version.value = Err(EventError::Truncate);
-            }
-        }
+        let event = debezium::event(record.value.as_deref());
+        let source = u64::from(partition.get().unsigned_abs());
+        self.event_count += 1;
+        let place = event
+            .as_ref()
+            .ok()
+            .map(|event| EventPlace::new(event, record.timestamp, source, self.event_count));
 
-        let Some(key) = record.key.as_deref().and_then(lookup_key_of_event) else {
-            return;
+        let key = record.key.as_deref().and_then(lookup_key_of_event);
+        let value = match event.map(|event| event.change) {
+            Ok(Change::Truncation) => return self.truncations.note(place.expect("a TRUNCATE is an event")),
+            Ok(Change::Deletion) => Ok(None),
+            Ok(Change::Row(row)) => {
+                let previous = key.as_ref().and_then(|key| self.get(key).ok()?);
+                Ok(Some(Bytes::from(row.completed(previous.as_deref()))))
+            }
+            Err(error) => Err(error),
         };
-        let previous = self.get(&key).ok().flatten();
-        let complete = |row: debezium::Row| Bytes::from(row.completed(previous.as_deref()));
-        self.put(key, partition, record.timestamp, row.map(|row| row.map(complete)));
+
+        if let Some(key) = key {
+            let timestamp = record.timestamp;
+            self.put(
+                key,
+                partition,
+                Version {
+                    timestamp,
+                    value,
+                    place,
+                },
+            );
+        }
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EventError> {
-        let versions = self.0.get(key).into_iter().flat_map(BTreeMap::values);
+        let versions = self.versions.get(key).into_iter().flat_map(BTreeMap::values);
         let latest = versions.max_by_key(|version| version.timestamp);
-        latest.map_or(Ok(None), |version| version.value.clone())
+        let is_truncated = |version: &Version| version.place.is_some_and(|place| self.truncations.has_deleted(&place));
+        latest
+            .filter(|latest| !is_truncated(latest))
+            .map_or(Ok(None), |version| version.value.clone())
     }
 }
 

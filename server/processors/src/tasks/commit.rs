@@ -10,6 +10,7 @@ use std::time::Duration;
 use client::{Filled, Outcome, ProduceRecord, Producer, RecordError, RecordSlot};
 use deployment::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use deployment::running::TaskPhase;
+use deployment::stage::Stage;
 use model::causes::describe;
 use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::logs::Level;
@@ -268,6 +269,11 @@ impl Job {
         }
         let mut encoder = ResultEncoder { emit, last: None };
         let partitions = self.partitions(output).await?;
+        let stage = self.deployment.stage.as_ref();
+        if results[0].output == 0 && stage.is_some_and(Stage::writes_truncations) {
+            results = with_truncations_in_all_partitions(results, partitions);
+        }
+
         let is_astray = |result: &mut ResultRow| result.partition.is_some_and(|it| it.get() >= partitions);
         for result in results.extract_if(.., is_astray) {
             let partition = result.partition.map_or(-1, PartitionIndex::get);
@@ -476,6 +482,21 @@ impl ResultEncoder {
             headers: own_headers(&Vec::from_iter(self.headers(result).cloned())),
         }
     }
+}
+
+fn with_truncations_in_all_partitions(results: Vec<ResultRow>, partitions: i32) -> Vec<ResultRow> {
+    let mut all = Vec::with_capacity(results.len());
+    for result in results {
+        if result.key.is_some() {
+            all.push(result);
+            continue;
+        }
+        all.extend((0..partitions).map(|partition| ResultRow {
+            partition: Some(PartitionIndex::new(partition)),
+            ..result.clone()
+        }));
+    }
+    all
 }
 
 /// A transform passes on records that have no timestamp.

@@ -19,8 +19,9 @@ use memory::{Charge, Purpose, Shortage, Turns};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
+use pipeline::run::rows::{EventPlace, Truncations};
 use plugin::Host;
-use schemas::debezium::EventError;
+use schemas::debezium;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
@@ -86,13 +87,7 @@ struct Entries {
     loading: usize,
     /// See [`LookupTable::has_decoded_keys`].
     has_decoded_keys: bool,
-    /// The last TRUNCATE of each partition.
-    truncations: BTreeMap<PartitionIndex, Truncation>,
-}
-
-struct Truncation {
-    offset: Offset,
-    timestamp: Timestamp,
+    truncations: Truncations,
 }
 
 struct UndecodableKey {
@@ -108,6 +103,8 @@ struct Version {
     value: Option<Bytes>,
     /// Why the value could not be read. It is then `None`.
     flaw: Option<Box<str>>,
+    /// Set for the row of a change event.
+    place: Option<Box<EventPlace>>,
 }
 
 impl Tables {
@@ -356,30 +353,13 @@ impl Reader {
 
 impl Entries {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
-        let latest = self.latest(key).filter(|latest| !self.is_truncated(latest))?;
-        latest.value.clone()
+        self.latest(key)?.value.clone()
     }
 
     fn flaw(&self, key: &[u8]) -> Option<String> {
-        let latest = self.latest(key);
-        if latest.is_some_and(|latest| latest.value.is_some() && self.is_truncated(latest)) {
-            return Some(EventError::Truncate.to_string());
-        }
-
-        let of_value = latest.and_then(|latest| latest.flaw.as_ref());
+        let of_value = self.latest(key).and_then(|latest| latest.flaw.as_ref());
         let of_key = self.undecodable_keys.get(key).map(|undecodable| &undecodable.reason);
         of_value.or(of_key).map(ToString::to_string)
-    }
-
-    /// Whether the database may have deleted the row. A TRUNCATE goes to one partition, so only timestamps order it with the others.
-    fn is_truncated(&self, version: &Version) -> bool {
-        self.truncations.iter().any(|(partition, truncation)| {
-            if *partition == version.partition {
-                version.offset < truncation.offset
-            } else {
-                version.timestamp <= truncation.timestamp
-            }
-        })
     }
 
     fn latest(&self, key: &[u8]) -> Option<&Version> {
@@ -396,32 +376,61 @@ impl Entries {
         } = change;
         self.has_decoded_keys |= has_decoded_key;
 
-        let (value, flaw) = match content {
-            Content::Stored => (record.value.as_deref().map(Bytes::copy_from_slice), None),
-            Content::Row(row) => {
-                let previous = record.key.as_deref().and_then(|key| self.get(key));
-                (Some(Bytes::copy_from_slice(&row.completed(previous.as_deref()))), None)
-            }
-            Content::Deletion => (None, None),
-            Content::UnreadableValue(reason) => (None, Some(reason.into_boxed_str())),
-            Content::UnreadableKey(reason) => return self.put_undecodable_key(partition, &record, reason),
-            Content::Truncation => {
-                let Record { offset, timestamp, .. } = record;
-                self.truncations.insert(partition, Truncation { offset, timestamp });
-                return;
-            }
-        };
-
-        let version = Version {
+        let mut version = Version {
             timestamp: record.timestamp,
             partition,
             offset: record.offset,
-            value,
-            flaw,
+            value: None,
+            flaw: None,
+            place: None,
         };
+        match content {
+            Content::Stored => version.value = record.value.as_deref().map(Bytes::copy_from_slice),
+            Content::Event(event) => {
+                let source = u64::from(partition.get().unsigned_abs());
+                let place = EventPlace::new(&event, record.timestamp, source, record.offset.get());
+                match event.change {
+                    debezium::Change::Truncation => return self.truncate(place),
+                    debezium::Change::Row(row) if !self.truncations.has_deleted(&place) => {
+                        let previous = record.key.as_deref().and_then(|key| self.get(key));
+                        version.value = Some(Bytes::copy_from_slice(&row.completed(previous.as_deref())));
+                        version.place = Some(Box::new(place));
+                    }
+                    debezium::Change::Row(_) | debezium::Change::Deletion => {}
+                }
+            }
+            Content::UnreadableValue(reason) => version.flaw = Some(reason.into_boxed_str()),
+            Content::UnreadableKey(reason) => return self.put_undecodable_key(partition, &record, reason),
+        }
+
         if let Some(key) = &record.key {
             self.put(key, version);
         }
+    }
+
+    fn truncate(&mut self, truncation: EventPlace) {
+        self.truncations.note(truncation);
+        self.edit_versions(|versions| {
+            for version in versions {
+                if version.place.take_if(|place| place.precedes(&truncation)).is_some() {
+                    version.value = None;
+                }
+            }
+        });
+    }
+
+    /// Edits the versions of every key, and removes the keys that are no longer needed.
+    fn edit_versions(&mut self, edit: impl Fn(&mut Vec<Version>)) {
+        self.keys.retain(|key, versions| {
+            self.size_bytes -= size_bytes(key, versions);
+            edit(versions);
+
+            let is_needed = has_value(versions) || (self.loading > 0 && !versions.is_empty());
+            if is_needed {
+                self.size_bytes += size_bytes(key, versions);
+            }
+            is_needed
+        });
     }
 
     fn put(&mut self, key: &[u8], version: Version) {
@@ -455,15 +464,8 @@ impl Entries {
 
     /// Removes the records that a partition no longer has.
     fn forget_below(&mut self, partition: PartitionIndex, log_start: Offset) {
-        self.keys.retain(|key, versions| {
-            self.size_bytes -= size_bytes(key, versions);
+        self.edit_versions(|versions| {
             versions.retain(|version| version.partition != partition || version.offset >= log_start);
-
-            let is_needed = has_value(versions) || (self.loading > 0 && !versions.is_empty());
-            if is_needed {
-                self.size_bytes += size_bytes(key, versions);
-            }
-            is_needed
         });
 
         let is_deleted = |found: &UndecodableKey| found.partition == partition && found.offset < log_start;
@@ -501,7 +503,13 @@ fn has_value(versions: &[Version]) -> bool {
 fn size_bytes(key: &[u8], versions: &[Version]) -> usize {
     let size = |it: &Version| ENTRY_OVERHEAD_BYTES + key.len() + it.value.as_ref().map_or(0, Bytes::len);
     let flaws = versions.iter().filter_map(|version| version.flaw.as_deref());
-    versions.iter().map(size).chain(flaws.map(str::len)).sum()
+    let places = versions.iter().filter_map(|version| version.place.as_deref());
+    versions
+        .iter()
+        .map(size)
+        .chain(flaws.map(str::len))
+        .chain(places.map(size_of_val))
+        .sum()
 }
 
 fn partitions(topic: &TopicName, layout: TopicLayout) -> Vec<TopicPartition> {
@@ -528,14 +536,13 @@ mod tests {
             value: value.map(Bytes::from),
             headers: Vec::new(),
         };
-        let is_truncation = key.is_empty();
+        let content = match value {
+            Some(event) if event.starts_with('{') => Content::Event(debezium::event(Some(event.as_bytes())).unwrap()),
+            _ => Content::Stored,
+        };
         let change = Change {
             record,
-            content: if is_truncation {
-                Content::Truncation
-            } else {
-                Content::Stored
-            },
+            content,
             has_decoded_key: false,
         };
         entries.apply(PartitionIndex::new(partition), change);
@@ -565,20 +572,36 @@ mod tests {
     }
 
     #[test]
-    fn a_row_from_before_a_truncate_is_a_flaw_in_every_partition() {
-        let mut entries = Entries::default();
-        for written in [
-            (0, "a", 1, Some("old")),
-            (0, "", 5, None),
-            (0, "b", 6, Some("new")),
-            (1, "c", 5, Some("old")),
-            (1, "d", 6, Some("new")),
-        ] {
-            put(&mut entries, written);
-        }
+    fn a_truncate_deletes_the_earlier_rows_of_its_table_in_whichever_order_the_partitions_are_read() {
+        let first: &[Written] = &[
+            (0, "a", 1, Some(r#"{"op":"c","after":{},"ts_ns":99}"#)),
+            (0, "", 2, Some(r#"{"op":"t","ts_ns":50}"#)),
+            (0, "b", 3, Some(r#"{"op":"c","after":{},"ts_ns":1}"#)),
+        ];
+        let second: &[Written] = &[
+            (1, "c", 2, Some(r#"{"op":"c","after":{},"ts_ns":49}"#)),
+            (1, "d", 2, Some(r#"{"op":"c","after":{},"ts_ns":51}"#)),
+            (
+                1,
+                "e",
+                2,
+                Some(r#"{"op":"c","after":{},"ts_ns":1,"source":{"table":"other"}}"#),
+            ),
+        ];
 
-        let found = [b"a", b"b", b"c", b"d"].map(|key| (entries.get(key).is_some(), entries.flaw(key).is_some()));
-        assert_eq!(found, [(false, true), (true, false), (false, true), (true, false)]);
+        for partitions in [[first, second], [second, first]] {
+            let mut entries = Entries::default();
+            for written in partitions.concat() {
+                put(&mut entries, written);
+            }
+
+            let found = [b"a", b"b", b"c", b"d", b"e"].map(|key| entries.get(key).is_some());
+            assert_eq!(found, [false, true, false, true, true]);
+            assert_eq!(
+                entries.size_bytes,
+                3 * (ENTRY_OVERHEAD_BYTES + 3 + size_of::<EventPlace>())
+            );
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Change events as rows. `debezium.jsonl` has records of Debezium 3.7.1 for PostgreSQL 15, each in three forms. Apicurio's converter
 //! has made the Avro from the JSON with a schema. That loses a NaN and an infinity, which were put back by hand.
 
-use schemas::debezium::{self, EventError, Row};
+use schemas::debezium::{self, Event, EventError};
 use schemas::{Format, Framed, Schema};
 use serde::Deserialize;
 
@@ -16,7 +16,7 @@ struct Recorded {
     avro_schemas: [Option<String>; 2],
 }
 
-type Change = (Option<String>, Result<Option<Row>, EventError>);
+type Change = (Option<String>, Result<Event, EventError>);
 
 fn recorded(table: &str) -> Vec<Recorded> {
     let lines = include_str!("debezium.jsonl").lines();
@@ -26,7 +26,7 @@ fn recorded(table: &str) -> Vec<Recorded> {
 
 fn read([key, value]: &[Option<String>; 2]) -> Change {
     let key = key.as_ref().and_then(|key| debezium::key(key.as_bytes()).unwrap());
-    (key, debezium::row(value.as_ref().map(String::as_bytes)))
+    (key, debezium::event(value.as_ref().map(String::as_bytes)))
 }
 
 fn decoded(hex: &str, schema: &str) -> String {
@@ -57,7 +57,10 @@ fn changes(table: &str) -> Vec<Change> {
 }
 
 fn json(change: &Change) -> &str {
-    &change.1.as_ref().unwrap().as_ref().unwrap().json
+    match &change.1.as_ref().unwrap().change {
+        debezium::Change::Row(row) => &row.json,
+        other => panic!("{other:?} is no row"),
+    }
 }
 
 #[test]
@@ -106,16 +109,22 @@ fn a_key_is_converted_like_a_row_and_stays_as_it_is_without_a_schema() {
 }
 
 #[test]
-fn a_delete_and_its_tombstone_both_delete_and_a_truncate_is_refused() {
+fn a_delete_and_its_tombstone_both_delete_and_a_truncate_names_its_table_and_time() {
     let changes = changes("orders");
     assert_eq!(
         json(&changes[0]),
         r#"{"id":10,"customer":1,"state":"open","amount":19.99}"#
     );
 
-    let rest = Vec::from_iter(changes[1..].iter().map(|(_, row)| row.clone()));
-    assert_eq!(rest, [Ok(None), Ok(None), Err(EventError::Truncate)]);
-    assert_eq!(debezium::row(Some(br#"{"schema":null,"payload":null}"#)), Ok(None));
+    let [row, deletion, tombstone, truncation] = [0, 1, 2, 3].map(|index| changes[index].1.clone().unwrap());
+    let empty = debezium::event(Some(br#"{"schema":null,"payload":null}"#)).unwrap();
+    for event in [&deletion, &tombstone, &empty] {
+        assert_eq!(event.change, debezium::Change::Deletion);
+    }
+
+    assert_eq!(truncation.change, debezium::Change::Truncation);
+    assert_eq!([row.table, truncation.table], ["shop\0postgres\0public\0orders"; 2]);
+    assert!(row.time_ns.is_some() && row.time_ns < deletion.time_ns && deletion.time_ns < truncation.time_ns);
 }
 
 #[test]
@@ -135,7 +144,7 @@ fn each_value_that_changes_no_row_has_its_own_error() {
         (r#"{"op":"c","after":"{}"}"#, "is no object"),
         (&with_scale("99999999999"), "`n`: the decimal has no valid scale"),
     ] {
-        let error = debezium::row(Some(value.as_bytes())).unwrap_err().to_string();
+        let error = debezium::event(Some(value.as_bytes())).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -148,7 +157,9 @@ fn every_form_of_the_placeholder_keeps_the_previous_value_or_leaves_the_column_o
         changes("toasted").remove(0),
         read(&recorded("toasted")[0].without_schema),
     ] {
-        let row = change.1.unwrap().unwrap();
+        let debezium::Change::Row(row) = change.1.unwrap().change else {
+            panic!("the event has no row")
+        };
         assert!(row.is_incomplete);
 
         let completed = debezium::complete(row.json.as_bytes(), Some(previous.as_bytes()));

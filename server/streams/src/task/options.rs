@@ -255,10 +255,6 @@ impl TaskOptions {
         self.state_action().is_some_and(StateAction::has_rows)
     }
 
-    pub(crate) fn joins_rows(&self) -> bool {
-        matches!(self.state_action(), Some(StateAction::JoinRows(_)))
-    }
-
     pub(crate) fn stores_typed_keys(&self) -> bool {
         self.stage
             .as_ref()
@@ -287,7 +283,7 @@ impl TaskOptions {
                 StateAction::Dedupe { .. }
                 | StateAction::Sort { .. }
                 | StateAction::Rows(_)
-                | StateAction::CompleteRows
+                | StateAction::CompleteRows { .. }
                 | StateAction::GroupRows(_)
                 | StateAction::JoinRows(_),
             ) => self.definition == Definition::Transform,

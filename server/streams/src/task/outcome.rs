@@ -14,7 +14,7 @@ use plugin::json_field::{JsonFields, split_unit};
 use plugin::{Batch, Header, Keys, Row};
 
 use super::operator::Core;
-use super::row_parts::{header_bytes, headers, reasons};
+use super::row_parts::{header_bytes, reasons};
 use super::setback::Setback;
 use super::stage::ResultCounts;
 use super::step::Step;
@@ -552,7 +552,7 @@ fn letter(row: &Row<'_>, reason: String) -> DeadLetter {
         source: DeadLetterSource::Row(row.offset()),
         key: row.shared_key(),
         value: row.shared_value(),
-        headers: headers(row),
+        headers: row.copied_headers(),
         timestamp: row.timestamp(),
         reason,
     }

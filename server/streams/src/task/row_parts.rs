@@ -1,18 +1,9 @@
-//! Copies the parts of a row, or of a plugin's reply, that outlive the call.
+//! The size of the headers of a result, and the reasons in a plugin's reply.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use plugin::{Header, Rejection, Row};
-
-/// A copy of a row's headers. Invalid UTF-8 in names is replaced.
-pub(super) fn headers(row: &Row<'_>) -> Vec<Header> {
-    let header = |(name, value): (&[u8], Option<&[u8]>)| Header {
-        name: plugin::error::lossy(name).into_owned().into(),
-        value: value.map(Bytes::copy_from_slice),
-    };
-    row.headers().map(header).collect()
-}
+use plugin::{Header, Rejection};
 
 pub(super) fn header_bytes(headers: &[Header]) -> usize {
     let size = |header: &Header| header.name.len() + header.value.as_ref().map_or(0, Bytes::len);

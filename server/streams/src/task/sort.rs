@@ -4,14 +4,14 @@
 //! Waiting | sequence number    ──►   time: its timestamp; value: key, value, then the name and the value of each header
 //! Time                         ──►   time: the floor; value: the grace period, i64
 //! ```
-//! Each part of a waiting row is a length, u32, and its bytes. The greatest length stands for null.
+//! The key, the value and the headers of a waiting row are stored as [`parts`].
 //!
 //! Invariants:
 //! - Each waiting row has a timer at its event time. Rows therefore leave by event time and then in the order in which they came,
 //!   whatever the grace period is by then.
 //! - No row is taken below a time up to which rows have left. The floor keeps that time when the grace period grows.
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, Bytes};
 use model::{Offset, Timestamp};
 use plugin::state::{Clock, StatePage, StateQuery};
 use plugin::{Batch, Header, OutputRow, Row};
@@ -24,10 +24,10 @@ use super::step::Step;
 use super::work::Remedy;
 use super::{DeadLetter, DeadLetterSource, QueryError, Refused, ResultRow};
 use crate::changelog::ChangelogError;
+use crate::parts;
 use crate::store::StoreError;
 use crate::window::TIME_MS_MAX;
 
-const NULL_LENGTH: u32 = u32::MAX;
 /// More than a row needs in the changelog beside its parts, with its timer.
 const ROW_OVERHEAD_BYTES: usize = 128;
 
@@ -311,50 +311,40 @@ impl Operator for Sorter {
     }
 }
 
-fn parts<'a>(row: &Row<'a>) -> impl Iterator<Item = Option<&'a [u8]>> {
+fn parts_of<'a>(row: &Row<'a>) -> impl Iterator<Item = Option<&'a [u8]>> {
     let headers = row.headers().flat_map(|(name, value)| [Some(name), value]);
     [row.key(), row.value()].into_iter().chain(headers)
 }
 
 fn encoded_bytes(row: &Row<'_>) -> usize {
-    parts(row)
+    parts_of(row)
         .map(|part| size_of::<u32>() + part.map_or(0, <[u8]>::len))
         .sum()
 }
 
 fn encode(row: &Row<'_>) -> Bytes {
     let mut bytes = Vec::with_capacity(encoded_bytes(row));
-    for part in parts(row) {
-        let length = part.map(|part| u32::try_from(part.len()).expect("a batch is smaller than that"));
-        bytes.put_u32(length.unwrap_or(NULL_LENGTH));
-        bytes.put_slice(part.unwrap_or_default());
+    for part in parts_of(row) {
+        parts::put(part, &mut bytes);
     }
     bytes.into()
 }
 
 fn decode(mut bytes: Bytes) -> Result<OutputRow, ChangelogError> {
     let mut row = OutputRow {
-        key: next_part(&mut bytes)?,
-        value: next_part(&mut bytes)?,
+        key: parts::take(&mut bytes)?,
+        value: parts::take(&mut bytes)?,
         ..OutputRow::default()
     };
 
     while !bytes.is_empty() {
-        let name = next_part(&mut bytes)?.unwrap_or_default();
+        let name = parts::take(&mut bytes)?.unwrap_or_default();
         row.headers.push(Header {
             name: plugin::error::lossy(&name).into_owned().into(),
-            value: next_part(&mut bytes)?,
+            value: parts::take(&mut bytes)?,
         });
     }
     Ok(row)
-}
-
-fn next_part(bytes: &mut Bytes) -> Result<Option<Bytes>, ChangelogError> {
-    match bytes.try_get_u32() {
-        Ok(NULL_LENGTH) => Ok(None),
-        Ok(length) if length as usize <= bytes.len() => Ok(Some(bytes.split_to(length as usize))),
-        _ => Err(ChangelogError::Length(bytes.len())),
-    }
 }
 
 #[cfg(test)]

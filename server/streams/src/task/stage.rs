@@ -14,6 +14,7 @@
 mod closing;
 mod counts;
 mod envelope;
+mod origins;
 mod outlet;
 mod released;
 mod results;
@@ -35,7 +36,7 @@ use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use deployment::operation::JoinKind;
-use deployment::stage::{Source, Stage, StageProgress, StageSteps};
+use deployment::stage::{Order, Source, Stage, StageProgress, StageSteps};
 use model::{Offset, Timestamp, TopicName};
 use plugin::state::SharedState;
 use plugin::{Batch, CallError, Output, Rejection, Transform};
@@ -108,7 +109,9 @@ impl Staging {
             }
             Source::Repartition { writers, order } => {
                 let follows_left = matches!(options.definition, Definition::StreamTable(_));
-                Front::Repartition(Sequencer::new(writers, *order, follows_left, start))
+                let mut sequencer = Sequencer::new(writers, *order, follows_left, start);
+                sequencer.notes_origins = *order == Order::Strict && stage.has_rows_in_state();
+                Front::Repartition(sequencer)
             }
         };
         let outlet = |writer| Outlet::new(writer, options);

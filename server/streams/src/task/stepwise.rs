@@ -8,7 +8,6 @@
 //! timer fires right after the row that makes it due, so results do not depend on where a call ends.
 
 mod call;
-mod incomplete;
 mod prepared;
 mod rekey;
 mod results;
@@ -75,12 +74,6 @@ impl Event<'_> {
 
 trait Pattern: Send + Sync {
     fn on_row(&self, event: &Event<'_>, call: &mut Call<'_>) -> Result<(), Setback>;
-
-    /// The value that a key has in the right table of a join at an event time.
-    fn right_value(&self, key: &[u8], _time: i64, call: &mut Call<'_>) -> Result<Option<Bytes>, Setback> {
-        let stored = call.entries().get(&Key::new(Table::Right).bytes(key))?;
-        Ok(stored.and_then(|stored| stored.value))
-    }
 
     /// Handles the timer of an entry. Stream time has reached it, and it has been removed.
     fn on_timer(&self, _entry: &[u8], _call: &mut Call<'_>) -> Result<(), Setback> {
@@ -225,10 +218,9 @@ fn take_rows(
         (call.cause, call.timer) = (Some((row.input(), row.offset())), None);
         if let Some((key, time)) = call.core.admit(&seen, &prepared.assigned, &mut call.outcome)? {
             let accumulator = prepared.accumulators.get(seen.index()).cloned().unwrap_or_default();
-            let completed = incomplete::completed(pattern, &row, time.millis(), call)?;
             pattern.on_row(
                 &Event {
-                    row: completed.as_ref().map_or(row, |batch| batch.row(0)),
+                    row,
                     key,
                     time: time.millis(),
                     has_time: call.core.has_event_time(&row),

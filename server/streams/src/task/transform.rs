@@ -20,7 +20,7 @@ use plugin::{Batch, CallError, Output, OutputBounds, Row, Transform};
 
 use super::operator::{Core, Operator};
 use super::outcome::Outcome;
-use super::row_parts::{header_bytes, headers, reasons};
+use super::row_parts::{header_bytes, reasons};
 use super::setback::{Halt, Setback};
 use super::step::Step;
 use super::work::Remedy;
@@ -88,14 +88,20 @@ impl Transforming {
         &mut self,
         call: impl FnOnce(&mut dyn Transform, &SharedState) -> Result<T, CallError>,
     ) -> Result<(T, Option<Timestamp>), Setback> {
-        let stores = Arc::new(Mutex::new(Stores::borrow(&mut self.core)));
         self.core.calls.guest_calls += 1;
-        let returned = call(self.plugin.as_mut(), &(stores.clone() as SharedState));
-        let earliest = stores
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .give_back(&mut self.core)?;
+        let (returned, earliest) = self.lend_state(call)?;
         Ok((returned?, earliest))
+    }
+
+    fn lend_state<T>(
+        &mut self,
+        call: impl FnOnce(&mut dyn Transform, &SharedState) -> T,
+    ) -> Result<(T, Option<Timestamp>), Setback> {
+        let stores = Arc::new(Mutex::new(Stores::borrow(&mut self.core)));
+        let returned = call(self.plugin.as_mut(), &(stores.clone() as SharedState));
+
+        let mut stores = stores.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok((returned, stores.give_back(&mut self.core)?))
     }
 
     /// The time by which a row can move stream time. An invalid or future time does not count, but its row is transformed all
@@ -198,7 +204,7 @@ impl Transforming {
                 origin
                     .iter()
                     .filter(|_| self.plugin.inherits_headers())
-                    .flat_map(headers),
+                    .flat_map(Row::copied_headers),
             );
             if let Some(origin) = origin {
                 origin.disown(result.value.as_deref(), &mut result.headers);
@@ -412,15 +418,7 @@ impl Operator for Transforming {
 
     fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
         let mut page = stores::page(&self.core, query)?;
-
-        let stores = Arc::new(Mutex::new(Stores::borrow(&mut self.core)));
-        let rendered = self
-            .plugin
-            .render(&query.store, &mut page, &(stores.clone() as SharedState));
-        stores
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .give_back(&mut self.core)?;
+        let (rendered, _) = self.lend_state(|plugin, state| plugin.render(&query.store, &mut page, state))?;
         rendered?;
         Ok(page)
     }

@@ -85,7 +85,7 @@ impl Groups {
     fn read(&self, key: &[u8], state: &mut dyn State) -> Result<Open, Failure> {
         let mut stored = state.get(GROUPS_STORE, key)?;
         let time_ms = match &mut stored {
-            Some(stored) => stored.try_get_i64().map_err(|_| Failure::Damaged)?,
+            Some(stored) => stored.try_get_i64()?,
             None => 0,
         };
 

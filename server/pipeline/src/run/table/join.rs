@@ -5,7 +5,7 @@
 //!   left     | length | key | id   ──►   | version i64 | event time i64 | own key | header count u32 | name | value | … | value |
 //!   owed     | key                 ──►   the entry of `left` from which the rows still lack the partner's last change
 //! ```
-//! The own key and the parts of headers follow their length as an i32, which is -1 for null.
+//! The own key and the headers are stored as [`parts`].
 //!
 //! A partner can have more rows than one call can answer. A timer that is always due then answers the others. It reads the partner
 //! again each time, so records that come in between do no harm.
@@ -19,27 +19,27 @@ use deployment::typed_keys::value_before_join;
 use expression::{Budget, Payload};
 use model::Timestamp;
 use plugin::error::lossy;
-use plugin::state::{Clock, KeyRange, LEFT_STORE, RIGHT_STORE, SharedState, State, StatePage, Timer};
+use plugin::state::{KeyRange, LEFT_STORE, RIGHT_STORE, SharedState, State, StatePage, Timer};
 use plugin::{Batch, CallError, Header, Output, OutputRow, Rejection, Row, Transform};
+use streams::parts;
 
+use super::overtaking::Overtaking;
 use super::{
-    CHANGE, Change, ChangeKind, Failure, KEY, KEY_BYTES_MAX, ROW_BYTES_MAX, find, headers_without, id_of,
-    is_incomplete, prefix, range,
+    CHANGE, CallSize, Change, ChangeKind, Failure, KEY, KEY_BYTES_MAX, ROW_BYTES_MAX, find, go_on_later,
+    headers_without, id_of, prefix, range,
 };
 use crate::run::Label;
 use crate::run::step::with_field;
 
 const OWED_STORE: &str = "owed";
-/// One call answers at most so many stored rows, and copies about so many bytes of their partners.
-const ANSWERS_MAX: usize = 4_096;
+/// One call copies about so many bytes of stored rows and their partners.
 const ANSWER_BYTES_MAX: usize = 2 << 20;
 
 pub(in crate::run) struct Partners {
     label: Label,
     join: RowJoin,
     has_typed_keys: bool,
-    /// It shrinks while the steps after the join fail for too many results.
-    answers_per_call: usize,
+    call_size: CallSize,
 }
 
 struct Left {
@@ -71,7 +71,7 @@ impl Partners {
             label,
             join,
             has_typed_keys,
-            answers_per_call: ANSWERS_MAX,
+            call_size: CallSize::default(),
         }
     }
 
@@ -86,28 +86,34 @@ impl Partners {
             join: &self.join,
             state: &mut *state,
             output,
-            answers_left: self.answers_per_call,
+            answers_left: self.call_size.0,
             bytes_left: ANSWER_BYTES_MAX,
         };
         work(&mut call).map_err(|failure| failure.blamed_on(self.label))
     }
 
     /// Returns the cause if the row is deleted because it cannot be joined.
-    fn take(&self, row: &Row<'_>, call: &mut Call<'_>) -> Result<Option<String>, Failure> {
+    fn take(&self, row: &Row<'_>, overtaking: &mut Overtaking, call: &mut Call<'_>) -> Result<Option<String>, Failure> {
         if row.input() == 0 {
             return call.take_left(row);
+        }
+
+        let key = row.key().ok_or(Failure::Damaged)?;
+        if key.len() > KEY_BYTES_MAX {
+            let size_bytes = key.len();
+            return Ok(Some(format!(
+                "the key has {size_bytes} bytes, and the limit in a table is {KEY_BYTES_MAX}"
+            )));
+        }
+        if !overtaking.admit(row, key, call.state)? {
+            return Ok(None);
         }
 
         let mut value = row.shared_value();
         if self.has_typed_keys {
             value = value.map(value_before_join);
         }
-
-        if let Some((key, incomplete)) = row.key().zip(value.as_ref()).filter(|_| is_incomplete(row)) {
-            let previous = call.right(key)?.map(|right| right.value);
-            value = Some(schemas::debezium::complete(incomplete, previous.as_deref()).into());
-        }
-        call.take_right(row, value)
+        call.take_right(key, value, row.timestamp())
     }
 }
 
@@ -119,13 +125,16 @@ impl Transform for Partners {
         output: &mut Output,
     ) -> Result<Vec<Rejection>, CallError> {
         self.call(state, output, |call| {
+            let mut overtaking = Overtaking::begin(call.state)?;
             let mut rejections = Vec::new();
             for (index, row) in (0_u32..).zip(rows.rows()) {
-                rejections.extend(self.take(&row, call)?.map(|cause| Rejection {
+                rejections.extend(self.take(&row, &mut overtaking, call)?.map(|cause| Rejection {
                     row: index,
                     reason: self.label.blame(cause),
                 }));
             }
+
+            overtaking.end(call.state)?;
             Ok(rejections)
         })
     }
@@ -149,10 +158,7 @@ impl Transform for Partners {
     }
 
     fn resize_calls(&mut self, has_failed: bool) -> bool {
-        let before = self.answers_per_call;
-        let wanted = if has_failed { before / 2 } else { before * 2 };
-        self.answers_per_call = wanted.clamp(1, ANSWERS_MAX);
-        self.answers_per_call < before
+        self.call_size.resize(has_failed)
     }
 }
 
@@ -191,19 +197,10 @@ impl Call<'_> {
         Ok(flaw)
     }
 
-    fn take_right(&mut self, row: &Row<'_>, value: Option<Bytes>) -> Result<Option<String>, Failure> {
-        let key = row.key().ok_or(Failure::Damaged)?;
-        if key.len() > KEY_BYTES_MAX {
-            let size_bytes = key.len();
-            return Ok(Some(format!(
-                "the key has {size_bytes} bytes, and the limit in a table is {KEY_BYTES_MAX}"
-            )));
-        }
-
+    fn take_right(&mut self, key: &[u8], value: Option<Bytes>, time: Timestamp) -> Result<Option<String>, Failure> {
         let flaw = value
             .as_deref()
             .and_then(|value| too_large(value).or_else(|| self.joined(b"{}", Some(value)).err()));
-        let time = row.timestamp();
         let right = value.filter(|_| flaw.is_none()).map(|value| Right { time, value });
         match &right {
             Some(right) => self.state.put(RIGHT_STORE, key, &right.write(), None)?,
@@ -212,7 +209,7 @@ impl Call<'_> {
         }
 
         if self.answer_rows(key, right.as_ref(), &prefix(key))? {
-            self.go_on_later()?;
+            go_on_later(self.state)?;
         }
         Ok(flaw)
     }
@@ -221,7 +218,7 @@ impl Call<'_> {
         // Each round takes an entry away, or uses up the call.
         while let Some((key, from)) = self.state.scan(OWED_STORE, &KeyRange::default(), 1, false)?.0.pop() {
             if self.is_full() {
-                return self.go_on_later();
+                return go_on_later(self.state);
             }
 
             let right = self.right(&key)?;
@@ -299,27 +296,18 @@ impl Call<'_> {
     fn is_full(&self) -> bool {
         self.answers_left == 0 || self.bytes_left == 0
     }
-
-    fn go_on_later(&mut self) -> Result<(), Failure> {
-        Ok(self.state.set_timer(&Timer {
-            clock: Clock::WallClock,
-            at: Timestamp::default(),
-            key: Bytes::new(),
-            tag: String::new(),
-        })?)
-    }
 }
 
 impl Left {
     fn read(mut stored: Bytes) -> Option<Self> {
         let version = stored.try_get_i64().ok()?;
         let time = Timestamp::from_millis(stored.try_get_i64().ok()?);
-        let key = read_part(&mut stored)?;
+        let key = parts::take(&mut stored).ok()?;
 
         let mut headers = Vec::new();
         for _ in 0..stored.try_get_u32().ok()? {
-            let name = lossy(&read_part(&mut stored)??).into_owned().into();
-            let value = read_part(&mut stored)?;
+            let name = lossy(&parts::take(&mut stored).ok()??).into_owned().into();
+            let value = parts::take(&mut stored).ok()?;
             headers.push(Header { name, value });
         }
 
@@ -336,12 +324,12 @@ impl Left {
         let mut bytes = Vec::new();
         bytes.put_i64(self.version);
         bytes.put_i64(self.time.millis());
-        write_part(self.key.as_deref(), &mut bytes);
+        parts::put(self.key.as_deref(), &mut bytes);
 
         bytes.put_u32(u32::try_from(self.headers.len()).expect("a record's headers are bounded"));
         for header in &self.headers {
-            write_part(Some(header.name.as_bytes()), &mut bytes);
-            write_part(header.value.as_deref(), &mut bytes);
+            parts::put(Some(header.name.as_bytes()), &mut bytes);
+            parts::put(header.value.as_deref(), &mut bytes);
         }
 
         bytes.put_slice(self.value.as_deref().unwrap_or_default());
@@ -364,18 +352,4 @@ fn too_large(row: &[u8]) -> Option<String> {
     let size_bytes = row.len();
     (size_bytes > ROW_BYTES_MAX)
         .then(|| format!("the row has {size_bytes} bytes, and the limit in a join is {ROW_BYTES_MAX}"))
-}
-
-fn write_part(part: Option<&[u8]>, out: &mut Vec<u8>) {
-    let length = part.map(|part| i32::try_from(part.len()).expect("a record's parts are bounded"));
-    out.put_i32(length.unwrap_or(-1));
-    out.put_slice(part.unwrap_or_default());
-}
-
-/// `None` if the bytes are malformed.
-fn read_part(stored: &mut Bytes) -> Option<Option<Bytes>> {
-    match usize::try_from(stored.try_get_i32().ok()?) {
-        Ok(length) => (length <= stored.len()).then(|| Some(stored.split_to(length))),
-        Err(_) => Some(None),
-    }
 }

@@ -15,6 +15,7 @@ use plugin::state::{SharedState, State};
 use plugin::{Batch, CallError, Output, OutputRow, Rejection, Row, Transform};
 use sha2::{Digest as _, Sha256};
 
+use super::overtaking::Overtaking;
 use super::{CHANGE, Change, ChangeKind, Failure, KEY, TARGET, WINDOW, find, header, headers_without, id_of};
 use crate::run::Label;
 
@@ -38,9 +39,19 @@ struct Known {
 type Place = Option<Bytes>;
 
 impl Rows {
-    fn take(&self, row: &Row<'_>, state: &mut dyn State, output: &mut Output) -> Result<(), Failure> {
-        let id = id_of(row.key(), row.headers()).ok_or(Failure::Damaged)?;
-        let before = match state.get(STORE, &id)? {
+    fn take_all(&self, rows: &Batch, state: &mut dyn State, output: &mut Output) -> Result<(), Failure> {
+        let mut overtaking = Overtaking::begin(state)?;
+        for row in rows.rows() {
+            let id = id_of(row.key(), row.headers()).ok_or(Failure::Damaged)?;
+            if overtaking.admit(&row, &id, state)? {
+                self.take(&row, &id, state, output)?;
+            }
+        }
+        overtaking.end(state)
+    }
+
+    fn take(&self, row: &Row<'_>, id: &[u8], state: &mut dyn State, output: &mut Output) -> Result<(), Failure> {
+        let before = match state.get(STORE, id)? {
             Some(stored) => Known::read(stored).ok_or(Failure::Damaged)?,
             None => Known::default(),
         };
@@ -54,10 +65,10 @@ impl Rows {
 
         if known.sent.is_none() && known.open_moves == 0 {
             if before != Known::default() {
-                state.remove(STORE, &id)?;
+                state.remove(STORE, id)?;
             }
         } else if known != before {
-            state.put(STORE, &id, &known.write(), None)?;
+            state.put(STORE, id, &known.write(), None)?;
         }
         Ok(())
     }
@@ -117,10 +128,8 @@ impl Transform for Rows {
         output: &mut Output,
     ) -> Result<Vec<Rejection>, CallError> {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
-        for row in rows.rows() {
-            let taken = self.take(&row, &mut *state, output);
-            taken.map_err(|failure| failure.blamed_on(self.label))?;
-        }
+        let taken = self.take_all(rows, &mut *state, output);
+        taken.map_err(|failure| failure.blamed_on(self.label))?;
         Ok(Vec::new())
     }
 

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use deployment::typed_keys;
 use expression::{Header, Payload, Record};
 
-use super::{KEY, KEY_BYTES_MAX, TARGET, WINDOW, find, is_internal};
+use super::{EVENT_HEADER, KEY, KEY_BYTES_MAX, TARGET, WINDOW, find, is_internal};
 
 /// What a step does to a row, apart from its value.
 pub(in crate::run) enum RowEdit<'a> {
@@ -81,7 +81,8 @@ impl Edited<'_> {
     /// Calls `go_on` with the record after the edit.
     pub(in crate::run) fn with_record<T>(&self, record: &Record<'_>, go_on: impl FnOnce(&Record<'_>) -> T) -> T {
         let is_removed = |name: &[u8]| {
-            (self.removes_all && is_internal(name)) || self.removes.iter().any(|other| name == other.as_bytes())
+            let is_forged = self.removes_all && is_internal(name) && name != EVENT_HEADER.as_bytes();
+            is_forged || self.removes.iter().any(|other| name == other.as_bytes())
         };
         let kept = record.headers.iter().copied().filter(|(name, _)| !is_removed(name));
         let added = self

@@ -92,7 +92,7 @@ impl Running {
     fn stored_entries(&mut self) -> usize {
         self.trial.wait(Duration::from_secs(600)).unwrap();
         self.trial.flush(0).unwrap();
-        self.trial.stored_keys(0)
+        self.trial.changelog(0).len()
     }
 }
 
@@ -113,7 +113,7 @@ fn an_exact_set_outgrows_the_state_of_one_key_and_is_deleted_with_its_window() {
     running.push("a", 1, 86_400_000);
     assert_eq!(running.feed([]), r#"{"n":1}"#);
     assert!(
-        running.trial.stored_keys(0) > 3_000,
+        running.trial.changelog(0).len() > 3_000,
         "the result has not waited for the deletion"
     );
     assert_eq!(running.stored_entries(), 3, "the progress, one window and one member");

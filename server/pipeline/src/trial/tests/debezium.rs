@@ -34,6 +34,11 @@ fn truncate() -> TopicRecord {
     record(None, Some(r#"{"before":null,"after":null,"op":"t"}"#), 8)
 }
 
+/// Only row 2 comes back.
+fn with_truncate() -> Vec<TopicRecord> {
+    [events(), vec![truncate(), event(2, "c", r#"{"n":8}"#, 8)]].concat()
+}
+
 /// The last value of each key in the output, and the reasons of the dead letters.
 fn outcome(mut trial: PipelineTrial<'_>) -> (Vec<String>, Vec<String>) {
     trial.finish().unwrap();
@@ -66,19 +71,30 @@ const FOUND: [&str; 4] = [
     r#"4 {"row":{"n":3}}"#,
 ];
 
-#[test]
-fn a_join_sees_the_current_rows_and_rejects_a_truncate() {
-    for (fields, time_ms) in [("type: stream-table", 9), ("history: 1h", 9), ("type: table-table", 0)] {
-        let join = format!("join: {{ topic: rows, format: debezium, kind: left, as: row, {fields} }}");
-        let mut trial = start(&Environment::default(), &[&join]);
-        ask_for_all(&mut trial, time_ms);
-        for event in events().into_iter().chain([truncate()]) {
-            trial.push(&topic("rows"), None, event).unwrap();
-        }
+const FOUND_AFTER_TRUNCATE: [&str; 4] = [
+    r#"1 {"row":null}"#,
+    r#"2 {"row":{"n":8}}"#,
+    r#"3 {"row":null}"#,
+    r#"4 {"row":null}"#,
+];
 
-        let (rows, reasons) = outcome(trial);
-        assert_eq!(rows, FOUND, "{fields}");
-        assert!(matches!(&reasons[..], [reason] if reason.starts_with("step 1 (join): a TRUNCATE")));
+#[test]
+fn a_join_sees_the_current_rows_and_none_from_before_a_truncate() {
+    for fields in ["type: stream-table", "history: 1h", "type: table-table"] {
+        let join = format!("join: {{ topic: rows, format: debezium, kind: left, as: row, {fields} }}");
+        let joined = |events: Vec<TopicRecord>| {
+            let mut trial = start(&Environment::default(), &[&join]);
+            ask_for_all(&mut trial, if fields == "type: table-table" { 0 } else { 10 });
+            for event in events {
+                trial.push(&topic("rows"), None, event).unwrap();
+            }
+            outcome(trial)
+        };
+
+        assert_eq!(joined(events()).0, FOUND, "{fields}");
+        let (rows, reasons) = joined(with_truncate());
+        assert_eq!(rows, FOUND_AFTER_TRUNCATE, "{fields}");
+        assert_eq!(reasons, [""; 0]);
     }
 }
 
@@ -97,10 +113,8 @@ fn a_lookup_sees_the_current_rows_and_none_from_before_a_truncate() {
         events().iter().for_each(put);
         assert_eq!(look_up().0, FOUND);
 
-        put(&truncate());
-        let (rows, reasons) = look_up();
-        assert_eq!(rows, FOUND[1..3]);
-        assert!(reasons.len() == 2 && reasons[0].contains("in the table, a TRUNCATE"));
+        with_truncate()[events().len()..].iter().for_each(put);
+        assert_eq!(look_up().0, FOUND_AFTER_TRUNCATE);
     }
 }
 
@@ -135,7 +149,7 @@ fn a_table_has_the_current_rows_after_a_crash_at_any_point() {
             &Environment::default(),
             &[TABLE, "map: { bio: size(value.bio), n: value.n }"],
         );
-        for (index, event) in events().into_iter().chain([truncate()]).enumerate() {
+        for (index, event) in events().into_iter().enumerate() {
             trial.push(&topic("in"), None, event).unwrap();
             if index == crashes_at {
                 trial.run().unwrap();
@@ -145,17 +159,12 @@ fn a_table_has_the_current_rows_after_a_crash_at_any_point() {
 
         trial.run().unwrap();
         let counts = trial.step_counts()[0];
-        assert_eq!((counts.received, counts.passed, counts.rejected), (10, 9, 1));
+        assert_eq!((counts.received, counts.passed, counts.rejected), (9, 9, 0));
 
         // Row 4 has never had a bio.
         let (rows, reasons) = outcome(trial);
         assert_eq!(rows, [r#"1 {"bio":4,"n":6}"#]);
-        assert!(
-            reasons.len() == 2
-                && reasons
-                    .iter()
-                    .any(|reason| reason.starts_with("step 1 (table): a TRUNCATE"))
-        );
+        assert_eq!(reasons.len(), 1);
     }
 }
 

@@ -1,6 +1,9 @@
 //! Pipelines with the step `table`.
 
+mod late_versions;
 mod random;
+mod stored_bytes;
+mod truncations;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +11,7 @@ use std::time::Duration;
 use deployment::typed_keys::to_plain;
 use deployment::{Deployment, ProcessorName};
 use model::{PartitionIndex, Timestamp};
-use plugin::state::StateQuery;
+use plugin::state::{StateEntry, StateQuery};
 use serde_json::{Value, json};
 use streams::{Limits, PipelineTrial};
 
@@ -115,20 +118,21 @@ impl Run {
         std::mem::take(&mut self.results)
     }
 
-    fn stored_entries(&mut self) -> usize {
-        let mut count = 0;
+    /// The entries of these stores in all tasks, upstream first.
+    fn stored(&mut self, stores: &[&str]) -> Vec<StateEntry> {
+        let mut entries = Vec::new();
         let tasks = self.trial.tasks().len();
         for index in 0..tasks {
-            for store in ["rows", "groups", "members", "index", "left", "right", "owed"] {
-                count += self
-                    .trial
-                    .query(index, &StateQuery::all(store, 100))
-                    .unwrap()
-                    .entries
-                    .len();
+            for store in stores {
+                entries.extend(self.trial.query(index, &StateQuery::all(store, 100)).unwrap().entries);
             }
         }
-        count
+        entries
+    }
+
+    fn stored_entries(&mut self) -> usize {
+        self.stored(&["rows", "groups", "members", "index", "left", "right", "owed"])
+            .len()
     }
 }
 
@@ -361,6 +365,26 @@ fn a_change_of_a_row_with_many_partners_takes_several_steps_and_survives_crashes
     run.push("right", "1", Some(json!("newer")));
     run.push("right", "1", Some(json!("newest")));
     assert!(run.rest().values().all(|value| value == "newest"));
+}
+
+#[test]
+fn a_join_answers_fewer_rows_at_a_time_if_the_next_steps_make_too_much_of_them() {
+    let copies = ["value.found"; 100].join(", ");
+    let mut run = Run::of(&[
+        "- table: {}",
+        "- join: { topic: right, on: value.to, as: found }",
+        &format!("- map: [{copies}]"),
+        "- key: size(value)",
+        "- aggregate: { window: { type: global }, fields: { rows: count() } }",
+    ]);
+    for id in 0..600 {
+        run.push("in", &id.to_string(), Some(json!({ "to": 1 })));
+    }
+    run.rest();
+
+    run.push("right", "1", Some(json!("x".repeat(1_000))));
+    assert_eq!(run.rest()["100"], json!({ "rows": 600 }));
+    assert_eq!(run.reasons, [""; 0]);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use model::Monotonic;
 use model::record_batch::Record;
 use pipeline::run::rows::{lookup_key, lookup_key_of_event};
 use plugin::schemas::{Decode, Decoder};
-use schemas::debezium::{self, EventError, Row};
+use schemas::debezium::{self, Event};
 
 use crate::coders::Role;
 use crate::coders::records::{Misfit, Serdes};
@@ -35,9 +35,7 @@ pub(super) struct Change {
 pub(super) enum Content {
     /// The record's own value, which may be null.
     Stored,
-    Row(Row),
-    Deletion,
-    Truncation,
+    Event(Event),
     UnreadableValue(String),
     UnreadableKey(String),
 }
@@ -151,10 +149,5 @@ fn content_of_event(record: &Record, decode: &mut Decode<'_>) -> Content {
         None => stored,
     };
 
-    match debezium::row(value) {
-        Ok(Some(row)) => Content::Row(row),
-        Ok(None) => Content::Deletion,
-        Err(EventError::Truncate) => Content::Truncation,
-        Err(error) => Content::UnreadableValue(error.to_string()),
-    }
+    debezium::event(value).map_or_else(|error| Content::UnreadableValue(error.to_string()), Content::Event)
 }

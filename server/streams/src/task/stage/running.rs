@@ -64,8 +64,8 @@ impl Task {
         let mut progress = core.stage.as_deref()?.progress(core.stream_time);
         progress.owed_time_ms = core.owed_timestamp_ms();
 
-        // The position has passed a changed row whose partners are still being answered.
-        progress.waiting_records += u64::from(core.options.joins_rows() && core.entries.next_wall_timer().is_some());
+        // The position has passed a change of many rows, such as a TRUNCATE, that is still being worked off.
+        progress.waiting_records += u64::from(core.options.has_rows() && core.entries.next_wall_timer().is_some());
         Some(progress)
     }
 

@@ -22,11 +22,13 @@ use std::ops::Range;
 
 use bytes::{Buf, BufMut, BytesMut};
 use deployment::stage::{Laggard, Order, Writer};
+use deployment::table::ORIGIN_HEADER;
 use model::{Offset, Timestamp, TopicName};
 use plugin::Batch;
 
 use super::TopicEnds;
 use super::envelope::{Claim, Content, Envelope, SourceId, put_claim, put_time, read_claim, read_offset, read_time};
+use super::origins::Origins;
 use super::released::{ReleasedRow, Releasing};
 use super::source::{Check, Source};
 use crate::task::Limits;
@@ -39,6 +41,8 @@ pub(super) struct Sequencer {
     order: Order,
     /// Whether only the left side moves stream time, as the stream of a stream-table join does.
     follows_left: bool,
+    /// Whether each record is released with its [origin](super::origins).
+    pub notes_origins: bool,
     sources: BTreeMap<SourceId, Source>,
     /// The end of all that has been read.
     pub frontier: Offset,
@@ -71,7 +75,7 @@ pub(super) struct News {
 }
 
 /// The lowest carried time that a source can still send, in milliseconds. -1 is before all times.
-type Bound = i64;
+pub(super) type Bound = i64;
 
 impl Sequencer {
     pub(super) fn new(writers: &[Writer], order: Order, follows_left: bool, start: Offset) -> Self {
@@ -80,6 +84,7 @@ impl Sequencer {
             sides: Writer::sides(writers).collect(),
             order,
             follows_left,
+            notes_origins: false,
             sources: BTreeMap::new(),
             frontier: start,
             lent: Vec::new(),
@@ -155,6 +160,8 @@ impl Sequencer {
         let head = |(id, source): (&SourceId, &Source)| Some(Reverse((bound_of(source.head()?.1.0), *id)));
         let mut heads: BinaryHeap<_> = self.sources.iter().filter_map(head).collect();
         let (mut limit, highest) = (self.first_bound(false), self.highest_time());
+        let mut origins = self.notes_origins.then(|| self.origins());
+
         while let Some(Reverse((time_ms, id))) = heads.pop()
             && releasing.len() < limits.rows_per_call.max(1)
             && releasing.size_bytes() <= limits.call_bytes / 2
@@ -172,17 +179,42 @@ impl Sequencer {
             );
             let parts = (row.key(), row.value(), row.timestamp());
             let released = ReleasedRow { time, offset, has_time };
-            releasing.push(self.sides[id.writer_index()], released, parts, row.headers());
+            let side = self.sides[id.writer_index()];
+            if let Some(origins) = &mut origins {
+                let next = heads.peek().map(|Reverse(next)| *next);
+                let origin = origins.header_value(side, (time_ms, id), row.timestamp(), next);
+                let headers = row.headers().chain([(ORIGIN_HEADER.as_bytes(), Some(origin))]);
+                releasing.push(side, released, parts, headers);
+            } else {
+                releasing.push(side, released, parts, row.headers());
+            }
+
+            // A TRUNCATE ends its batch, so that it has deleted all rows before the next record comes.
+            let is_truncation = self.notes_origins && row.key().is_none();
             self.lent.push((id, offset, carried));
             source.pop();
             match source.head().map(|(_, (next, _))| next) {
                 Some(next) => heads.push(Reverse((bound_of(next), id))),
                 None => {
+                    if let Some(origins) = &mut origins {
+                        origins.note_empty(side, (bound_of(source.time), id));
+                    }
                     let own = self.bound(id, &self.sources[&id], false).map(|bound| (bound, id));
                     limit = limit.into_iter().chain(own).min();
                 }
             }
+            if is_truncation {
+                break;
+            }
         }
+    }
+
+    fn origins(&self) -> Origins {
+        let mut origins = Origins::default();
+        for (id, source) in self.sources.iter().filter(|(_, source)| source.is_empty()) {
+            origins.note_empty(self.sides[id.writer_index()], (bound_of(source.time), *id));
+        }
+        origins
     }
 
     /// Stream time once nothing more can be released.

@@ -6,7 +6,7 @@ use deployment::stage::{Action, CountChange, Fate, INPUT_BLAME, Step, Steps};
 use model::Timestamp;
 use plugin::{Batch, CallError, Output, OutputRow, Row, Trap, TrapKind};
 
-use crate::task::row_parts::{headers, reasons};
+use crate::task::row_parts::reasons;
 
 pub(super) struct StepList {
     /// `None` passes each row on.
@@ -136,7 +136,7 @@ fn unchanged(origin: u32, row: Row<'_>) -> OutputRow {
         origin: Some(origin),
         key: row.shared_key(),
         value: row.shared_value(),
-        headers: headers(&row),
+        headers: row.copied_headers(),
         ..OutputRow::default()
     }
 }

@@ -25,7 +25,6 @@ use super::steps::{Reply, StepList};
 use crate::rejections::Rejections;
 use crate::task::operator::Core;
 use crate::task::outcome::{NINE_DIGITS_MS, Outcome, first_arrival, result_size_bytes};
-use crate::task::row_parts::headers;
 use crate::task::setback::{Halt, Setback};
 use crate::task::step::Step;
 use crate::task::work::Remedy;
@@ -128,7 +127,7 @@ impl TopicFront {
         let row = prepared.rows.row(origin.row);
         if origin.is_only {
             (letter.key, letter.value) = (row.shared_key(), row.shared_value());
-            (letter.headers, letter.timestamp) = (headers(&row), row.timestamp());
+            (letter.headers, letter.timestamp) = (row.copied_headers(), row.timestamp());
         } else {
             letter.source = DeadLetterSource::Result(Some(row.offset()));
         }

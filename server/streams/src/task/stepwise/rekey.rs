@@ -15,7 +15,6 @@ use super::call::Call;
 use super::{Event, Pattern};
 use crate::task::Refused;
 use crate::task::entry_format::{Key, Stored, Table};
-use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
 
 pub(super) struct Rekey {
@@ -52,7 +51,7 @@ impl Pattern for Rekey {
             Ok(key) => {
                 call.observe(event);
                 let stored = event.row.stored();
-                let mut headers = headers(&stored);
+                let mut headers = stored.copied_headers();
                 if let Some(arrival) = call.core.arrival(&event.row).filter(|it| it.millis() < event.time) {
                     headers.retain(|it| it.name != REKEY_ARRIVAL);
                     let (name, value) = (REKEY_ARRIVAL.into(), Some(format!("{},{arrival}", event.time).into()));

@@ -23,7 +23,6 @@ use crate::definition::StreamStream;
 use crate::store::StoreError;
 use crate::task::entries::Entries;
 use crate::task::entry_format::{Key, Parts, Stored, Table};
-use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
 use crate::task::{DeadLetterSource, Refused};
 
@@ -75,7 +74,7 @@ impl Pattern for StreamStream {
         let (closes_at, is_preserved) = (time + ahead_ms + self.grace_ms + 1, is_preserved(self.kind, input));
         let shared_key = event.key.map(Bytes::copy_from_slice);
         let pair = |other: Option<Side>| Match {
-            headers: headers(&event.row),
+            headers: event.row.copied_headers(),
             ..matched(shared_key.clone(), (input, event.row.offset()), own.clone(), other)
         };
         let Some(key) = event.key.filter(|_| now < closes_at) else {

@@ -9,7 +9,7 @@
 //! Waiting | offset   ──►   event time, the row's key, value and headers
 //! ```
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use deployment::operation::JoinKind;
 use model::{Offset, Timestamp};
 use plugin::Header;
@@ -20,16 +20,13 @@ use super::versions::Versions;
 use super::{Event, Pattern};
 use crate::changelog::ChangelogError;
 use crate::definition::StreamTable;
+use crate::parts;
 use crate::store::StoreError;
 use crate::task::DeadLetterSource;
 use crate::task::delay::DELAY_ERROR_MS;
 use crate::task::entries::{Entries, Layers, successor};
 use crate::task::entry_format::{Key, Parts, Stored, Table};
-use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
-
-/// The length of a null header value.
-const NULL: u32 = u32::MAX;
 
 struct StreamRow {
     key: Option<Bytes>,
@@ -136,7 +133,7 @@ impl Pattern for StreamTable {
         let row = StreamRow {
             key: event.key.map(Bytes::copy_from_slice),
             value,
-            headers: headers(&event.row),
+            headers: event.row.copied_headers(),
         };
         let (due, offset) = (event.time + self.grace_ms, event.row.offset());
         // Without a grace period, a row does not wait for a stream time that is held back.
@@ -149,17 +146,6 @@ impl Pattern for StreamTable {
         call.set_timer(due, &entry);
         call.outcome.unused.waiting += 1;
         Ok(())
-    }
-
-    fn right_value(&self, key: &[u8], time: i64, call: &mut Call<'_>) -> Result<Option<Bytes>, Setback> {
-        let entry = Key::new(Table::Right).bytes(key);
-        let stored = if self.history_ms.is_some() {
-            let version = call.entries().last(&entry, &entry.clone().number(time + 1))?;
-            version.map(|(_, stored)| stored)
-        } else {
-            call.entries().get(&entry)?
-        };
-        Ok(stored.and_then(|stored| stored.value))
     }
 
     fn releases_at(&self, due: i64, entry: &[u8], _entries: &Entries) -> Result<Option<i64>, StoreError> {
@@ -190,31 +176,24 @@ impl StreamRow {
             .flat_map(|header| [Some(header.name.as_bytes()), header.value.as_deref()]);
         let mut bytes = Vec::new();
         for part in [self.key.as_deref(), Some(&self.value)].into_iter().chain(headers) {
-            bytes.put_u32(part.map_or(NULL, |part| {
-                u32::try_from(part.len()).expect("a row fits into an arena")
-            }));
-            bytes.put_slice(part.unwrap_or_default());
+            parts::put(part, &mut bytes);
         }
         bytes.into()
     }
 
     fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
-        let (key, value, mut headers) = (part(&mut bytes)?, part(&mut bytes)?.unwrap_or_default(), Vec::new());
+        let (key, value, mut headers) = (
+            parts::take(&mut bytes)?,
+            parts::take(&mut bytes)?.unwrap_or_default(),
+            Vec::new(),
+        );
         while !bytes.is_empty() {
-            let name = plugin::error::lossy(&part(&mut bytes)?.unwrap_or_default()).into_owned();
+            let name = plugin::error::lossy(&parts::take(&mut bytes)?.unwrap_or_default()).into_owned();
             headers.push(Header {
                 name: name.into(),
-                value: part(&mut bytes)?,
+                value: parts::take(&mut bytes)?,
             });
         }
         Ok(StreamRow { key, value, headers })
-    }
-}
-
-fn part(bytes: &mut Bytes) -> Result<Option<Bytes>, ChangelogError> {
-    match bytes.try_get_u32() {
-        Ok(NULL) => Ok(None),
-        Ok(length) if length as usize <= bytes.len() => Ok(Some(bytes.split_to(length as usize))),
-        _ => Err(ChangelogError::Length(bytes.len())),
     }
 }

@@ -17,7 +17,6 @@ use super::call::Call;
 use super::{Event, Pattern};
 use crate::definition;
 use crate::task::entry_format::{Key, Stored, Table};
-use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
 
 impl definition::Table {
@@ -68,7 +67,7 @@ impl Pattern for definition::Table {
         if self.count_by.is_none() {
             let stored = event.row.stored();
             call.send(stored.shared_key(), stored.shared_value(), event.time)
-                .headers = headers(&stored);
+                .headers = stored.copied_headers();
             call.outcome.had_harmful_disorder |= !is_latest;
         } else if is_latest {
             let old_group = self.group(old.and_then(|old| old.value).as_deref()).unwrap_or_default();

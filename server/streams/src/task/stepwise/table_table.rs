@@ -15,7 +15,6 @@ use super::stream_stream::{is_preserved, side_table};
 use super::{Event, Pattern};
 use crate::task::DeadLetterSource;
 use crate::task::entry_format::{Key, Stored};
-use crate::task::row_parts::headers;
 use crate::task::setback::Setback;
 
 pub(super) struct TableTable {
@@ -66,7 +65,7 @@ impl Pattern for TableTable {
                 sides: if input == 0 { [own, other] } else { [other, own] },
                 time,
                 input,
-                headers: headers(&event.row),
+                headers: event.row.copied_headers(),
                 source: DeadLetterSource::Result(Some(event.row.offset())),
             });
         } else if has_result(had_own) {
@@ -78,7 +77,7 @@ impl Pattern for TableTable {
                 };
                 key = key.map(|key| key_before_join(key, value.as_deref()));
             }
-            call.send(key, None, time).headers = headers(&event.row);
+            call.send(key, None, time).headers = event.row.copied_headers();
         }
         Ok(())
     }
