@@ -93,7 +93,7 @@ JOINED = """
 EVENTS = """
 topics:
   left: { partitions: 3 }
-  right: { partitions: 3 }
+  right: { partitions: 3, configs: { retention.ms: -1 } }
   asked: { partitions: 1 }
 pipelines:
   joined:

@@ -8,6 +8,7 @@ use model::TopicName;
 use super::Pipeline;
 use super::chain::{Aggregator, Body, Join, Step, reads_value};
 use super::error::FileError;
+use super::rules::rekeyed_tables;
 use crate::run::table::is_internal;
 
 /// A warning that holds only if a topic is compacted, which the file need not say.
@@ -30,6 +31,13 @@ pub(super) fn errors(steps: &[Step], guarantee: Option<Guarantee>) -> Vec<FileEr
         if matches!(step.body, Body::Join(Join { on: Some(_), .. })) {
             let message = "`on` joins the rows of a table; put `- table: {}` before this step, or join events with a `key` step in \
                            place of `on`";
+            errors.push(FileError::new(step.at, message));
+        }
+
+        let has_format = matches!(step.body, Body::Join(Join { format: Some(_), .. }));
+        if has_format && rekeyed_tables(std::slice::from_ref(step)).next().is_some() {
+            let message = "this join takes its `key` from rows that change, so a row would still match its earlier key; leave `key` \
+                           out or take it from `key` or `key_json`, or add `stable_key: true` if that field never changes";
             errors.push(FileError::new(step.at, message));
         }
     }

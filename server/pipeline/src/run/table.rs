@@ -11,6 +11,7 @@
 //! All but the last are in repartition topics and in the state, so their form must not change. No result has them.
 
 mod completion;
+mod group_index;
 mod groups;
 mod join;
 mod overtaking;

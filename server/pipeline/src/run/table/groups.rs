@@ -13,17 +13,17 @@ use std::sync::PoisonError;
 use bytes::{Buf, Bytes};
 use deployment::stage::GROUPS_STORE;
 use deployment::typed_keys::unquoted;
-use expression::{Accumulator, Aggregator, Error, Group, Index, Payload, Record};
+use expression::{Accumulator, Aggregator, Error, Group, Payload, Record};
 use model::{Offset, Timestamp};
-use plugin::state::{SharedState, State, StateEntry, StateError, StatePage};
+use plugin::state::{SharedState, State, StateEntry, StatePage};
 use plugin::{Batch, CallError, Output, OutputRow, Rejection, Row, Transform};
 use sha2::{Digest as _, Sha256};
 
-use super::{Failure, id_of, prefix, range};
+use super::group_index::{GroupIndex, Sections};
+use super::{Failure, id_of, prefix};
 use crate::run::{Label, record_of};
 
 const MEMBERS: &str = "members";
-const INDEX: &str = "index";
 
 pub(in crate::run) struct Groups {
     label: Label,
@@ -55,6 +55,7 @@ impl Groups {
         output: &mut Output,
     ) -> Result<Vec<Rejection>, Failure> {
         let mut open: BTreeMap<&[u8], Open> = BTreeMap::new();
+        let mut sections = Sections::default();
         let mut rejections = Vec::new();
         for (index, row) in (0_u32..).zip(rows.rows()) {
             let key = row.key().ok_or(Failure::Damaged)?;
@@ -63,7 +64,7 @@ impl Groups {
                 Entry::Vacant(entry) => entry.insert(self.read(key, state)?),
             };
 
-            let flaw = self.take(&row, key, group, state, output)?;
+            let flaw = self.take(&row, key, group, &mut sections, state, output)?;
             rejections.extend(flaw.map(|cause| Rejection {
                 row: index,
                 reason: self.label.blame(cause),
@@ -101,6 +102,7 @@ impl Groups {
         row: &Row<'_>,
         key: &[u8],
         open: &mut Open,
+        sections: &mut Sections,
         state: &mut dyn State,
         output: &mut Output,
     ) -> Result<Option<String>, Failure> {
@@ -122,7 +124,11 @@ impl Groups {
             None => return Ok(flaw),
         }
 
-        let mut index = GroupIndex { prefix: &prefix, state };
+        let mut index = GroupIndex {
+            prefix: &prefix,
+            state,
+            sections,
+        };
         open.group.replace(&id, old.as_deref(), new.as_deref(), &mut index)?;
         if new.is_some() {
             open.time = open.time.max(row.timestamp());
@@ -170,7 +176,11 @@ impl Groups {
     fn show(&self, entry: &mut StateEntry, state: &mut dyn State) -> Result<(), Failure> {
         let Open { mut group, time } = self.read(&entry.key, state)?;
         let prefix = prefix(&entry.key);
-        group.complete(&mut GroupIndex { prefix: &prefix, state })?;
+        group.complete(&mut GroupIndex {
+            prefix: &prefix,
+            state,
+            sections: &mut Sections::default(),
+        })?;
 
         let plain = self.unquoted(&entry.key);
         let (value, _) = self.fields_of(plain.as_deref().unwrap_or(&entry.key), &group);
@@ -225,37 +235,4 @@ impl Transform for Groups {
     fn inherits_headers(&self) -> bool {
         false
     }
-}
-
-struct GroupIndex<'a> {
-    prefix: &'a [u8],
-    state: &'a mut dyn State,
-}
-
-impl Index for GroupIndex<'_> {
-    fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-        let found = self.state.get(INDEX, &[self.prefix, key].concat());
-        Ok(found.map_err(unavailable)?.map(Vec::from))
-    }
-
-    fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
-        let key = [self.prefix, key].concat();
-        let written = match value {
-            Some(value) => self.state.put(INDEX, &key, value, None),
-            None => self.state.remove(INDEX, &key),
-        };
-        written.map_err(unavailable)
-    }
-
-    fn scan(&mut self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>, Error> {
-        let keys = range(&[self.prefix, prefix].concat(), &[self.prefix, from].concat());
-        let (found, _) = self.state.scan(INDEX, &keys, limit, false).map_err(unavailable)?;
-
-        let entry = |(key, value): (Bytes, Bytes)| (key[self.prefix.len()..].to_vec(), Vec::from(value));
-        Ok(found.into_iter().map(entry).collect())
-    }
-}
-
-fn unavailable(error: StateError) -> Error {
-    Error::new(error.0)
 }

@@ -158,6 +158,35 @@ fn one_change_gives_one_result_for_each_group_that_it_touches() {
 }
 
 #[test]
+fn each_result_is_right_while_the_greatest_rows_leave_one_after_the_other() {
+    let fields = "{ most: max(value), best: 'top(3, value, value)' }";
+    let aggregate = format!("- aggregate: {{ window: {{ type: global }}, fields: {fields} }}");
+    let mut run = Run::of(&["- table: {}", "- key: '\"all\"'", &aggregate]);
+
+    // They come in one batch. Every third row comes back a little further down, among those that have been read ahead.
+    let mut rows = BTreeMap::<i64, i64>::new();
+    let mut expected = Vec::new();
+    for number in 0..900_i64 {
+        let greatest = rows.iter().max_by_key(|(_, amount)| **amount);
+        let (id, amount) = match greatest.filter(|_| number >= 500) {
+            None => (number, Some(number * 1_000)),
+            Some((id, amount)) => (*id, (number % 3 == 0).then_some(amount - 5_000 - number)),
+        };
+        run.push("in", &id.to_string(), amount.map(Value::from));
+
+        rows.remove(&id);
+        rows.extend(amount.map(|amount| (id, amount)));
+        let mut best = Vec::from_iter(rows.values().copied());
+        best.sort_unstable_by(|one, other| other.cmp(one));
+        best.truncate(3);
+        expected.push(format!(r#"all {{"most":{},"best":{}}}"#, best[0], json!(best)));
+    }
+
+    run.rest();
+    assert_eq!(run.results, expected);
+}
+
+#[test]
 fn the_rows_whose_key_is_null_are_a_group_too() {
     let mut run = Run::of(&["- table: {}", SUMS]);
 
@@ -538,11 +567,14 @@ fn a_step_that_would_give_wrong_rows_is_refused_with_the_cause() {
         );
     }
 
-    let errors = Pipeline::parse("p", file(&["- join: { topic: t, as: t, on: value.a }"]).as_bytes()).unwrap_err();
-    assert!(
-        errors[0].message.contains("put `- table: {}` before this step"),
-        "{errors:#?}"
-    );
+    for (fields, cause) in [
+        ("on: value.a", "put `- table: {}` before this step"),
+        ("format: debezium, key: value.a", "would still match its earlier key"),
+    ] {
+        let text = file(&[&format!("- join: {{ topic: t, as: t, {fields} }}")]);
+        let errors = Pipeline::parse("p", text.as_bytes()).unwrap_err();
+        assert!(errors[0].message.contains(cause), "{errors:#?}");
+    }
 }
 
 #[test]

@@ -200,7 +200,7 @@ impl Shapes {
             return Err(Error::field("join", reason));
         }
         let mut tables = compiled.stages.iter().flat_map(|(_, stage)| stage.lookup_topics());
-        match tables.find(|topic| !self.is_compacted(topic)) {
+        match tables.find(|topic| !self.is_compacted(topic) && !self.keeps_all_records(topic)) {
             None => Ok(()),
             Some(topic) => {
                 let reason = format!(
@@ -215,6 +215,13 @@ impl Shapes {
     fn is_compacted(&self, topic: &TopicName) -> bool {
         self.setting(topic, CLEANUP_KEY)
             .is_some_and(|policy| policy.contains(COMPACTED))
+    }
+
+    fn keeps_all_records(&self, topic: &TopicName) -> bool {
+        let has_size_limit = self
+            .setting(topic, "retention.bytes")
+            .is_some_and(|bytes| bytes != "-1");
+        !has_size_limit && self.0.get(topic).is_some_and(|shape| !shape.has_time_limit())
     }
 
     pub(super) fn compaction_warnings(&self, candidate: &Candidate) -> Vec<String> {
