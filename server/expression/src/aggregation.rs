@@ -416,7 +416,9 @@ impl AggregateCall {
             (Function::Count, other) if !matches!(other, Value::Bool(_)) => {
                 return Err(other.mismatch("the argument", "true or false; count values with count(… != null)"));
             }
-            (Function::Min | Function::Max, _) => self.check_finite(&value, budget)?,
+            (Function::Min | Function::Max | Function::Top(_), _) if let Some(argument) = &self.argument => {
+                check_finite(argument, &value, budget)?;
+            }
             _ => {}
         }
 
@@ -429,20 +431,25 @@ impl AggregateCall {
         }
         Ok(())
     }
+}
 
-    /// Avro and Protobuf give a float that is not finite as a text. Among numbers, it would leave the window without an order.
-    fn check_finite(&self, order: &Value<'_>, budget: &Budget) -> Result<(), Error> {
-        let is_meant_as_text = |argument: &Node| matches!(argument.operation, Operation::Call { name: "string", .. });
-        if !order.is_non_finite() || self.argument.as_ref().is_some_and(is_meant_as_text) {
-            return Ok(());
-        }
-
-        let shown = json_of(order, Style::Original, budget)?;
-        Err(Error::new(format!(
-            "{} is not a finite number; if the values are texts, convert them with string()",
-            String::from_utf8_lossy(&shown)
-        )))
+/// Avro and Protobuf give a float that is not finite as a text. Among numbers, it would leave `max` without an order, and `top` would
+/// rank infinity last. Of a list, only the first item counts, because the later ones are often names.
+fn check_finite(argument: &Node, order: &Value<'_>, budget: &Budget) -> Result<(), Error> {
+    if let (Operation::List(_), Value::List(list)) = (&argument.operation, order)
+        && let Some((argument, first)) = argument.operands.first().zip(list.items.first())
+    {
+        return check_finite(argument, first, budget);
     }
+    if !order.is_non_finite() || matches!(argument.operation, Operation::Call { name: "string", .. }) {
+        return Ok(());
+    }
+
+    let shown = json_of(order, Style::Original, budget)?;
+    Err(Error::new(format!(
+        "{} is not a finite number; if the values are texts, convert them with string()",
+        String::from_utf8_lossy(&shown)
+    )))
 }
 
 fn is_word(argument: &Node, word: &str) -> bool {

@@ -290,7 +290,14 @@ fn records_that_cannot_count_are_refused_with_the_cause() {
 
 #[test]
 fn a_float_that_is_not_finite_costs_only_its_own_record() {
-    for source in ["max(value)", "min(value)", "avg(value)", "percentile(value, 0.5)"] {
+    for source in [
+        "max(value)",
+        "min(value)",
+        "avg(value)",
+        "percentile(value, 0.5)",
+        "top(3, value, 1)",
+        "top(3, [value, 1], 1)",
+    ] {
         for text in [r#""NaN""#, r#""Infinity""#, r#""-Infinity""#] {
             let error = of_record(&aggregator(&[source]), text, 0, 0).unwrap_err();
             assert!(error.to_string().contains("not a finite number"), "{source}: {error}");
