@@ -266,6 +266,55 @@ def a_rejected_record_is_quoted_only_to_those_who_may_read_it(cluster, _admin):
         equal(403, api.status("GET", f"{processor}/{path}"), f"the status of the {path}")
 
 
+STAGED_PIPELINE = """
+from: [orders, refunds]
+steps:
+  - lookup: { topic: rates, key: key, as: rate }
+  - table: {}
+  - join: { topic: customers, as: buyer, kind: left }
+  - aggregate: { window: { type: global }, fields: { card: max(value.card) } }
+  - filter: int(value.card) > 0
+to: team.cards
+"""
+
+
+@scenario
+def the_data_of_a_stage_needs_read_on_each_topic_that_reaches_it(cluster, _admin):
+    secured = Secured(cluster, 1)
+    [node] = secured.nodes
+    topics = ("orders", "refunds", "rates", "customers")
+    for topic in topics:
+        secured.run(f"topic create {topic} --partitions 1 --config cleanup.policy=compact")
+    reads = [f"--operation Read --topic {topic}" for topic in topics]
+    team = secured.add_user("team", "--operation All --topic team.*", *reads)
+    secured.settle()
+    api = node.https(team)
+
+    status, text = api.request("PUT", "pipelines/team", STAGED_PIPELINE, {"content-type": "application/yaml"})
+    equal(201, status, f"the status of the pipeline, with {text}")
+    secured.run("topic produce orders -K =", '1={"card":"confidential"}\n')
+    private = [f"processors/team.aggregate/{path}" for path in ("state", "logs", "rejections")]
+    statuses = ["pipelines/team/status", "processors/team.aggregate/status"]
+
+    def expect_quoted(paths):
+        for path in paths:
+            until(lambda: api.request("GET", path)[1], f"{path} quotes the record", lambda text: "confidential" in text)
+
+    expect_quoted([*statuses, *private])
+    for topic, right in zip(topics, reads, strict=True):
+        secured.run(f"acl remove team {right}")
+        for path in private:
+            until_equal(403, lambda: api.status("GET", path), f"the status of {path} without Read on {topic}")
+        for path in [*statuses, "processors", "processors/team.aggregate", "stats/processors"]:
+            status, text = api.request("GET", path)
+            assert status == 200 and "confidential" not in text, f"without Read on {topic}, {path} returned {status}: {text}"
+
+        unreached = "team.table" if topic == "customers" else "team.join.right"
+        equal(200, api.status("GET", f"processors/{unreached}/logs"), f"the status of the logs of {unreached}")
+        secured.run(f"acl allow team {right}")
+        expect_quoted(private)
+
+
 @scenario
 def a_streaming_write_ends_with_its_password(cluster, _admin):
     secured = Secured(cluster, 1)

@@ -1,6 +1,6 @@
 //! The cluster's pipelines and their status, as this node knows them. [`crate::changes`] has the methods that change them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::Isolation;
 use client::admin::OffsetSpec;
@@ -10,6 +10,7 @@ use deployment::pipeline_status::{PipelineStatus, StageStatus, UnreadCount};
 use deployment::placement::Placement;
 use deployment::report::ReportKey;
 use deployment::running::ProcessorStatus;
+use deployment::stage::Source;
 use model::record_batch::Record;
 use model::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
 
@@ -37,6 +38,26 @@ impl Plugins {
     pub(crate) fn pipeline_of_topic(&self, topic: &TopicName) -> Option<PipelineName> {
         let pipeline = self.pipeline(&PipelineName::before_dot(topic.as_str())?)?;
         pipeline.record.topics.contains(topic).then_some(pipeline.name)
+    }
+
+    /// The topics whose data a processor can hold: its inputs and lookup tables, and those of all stages before it in its pipeline.
+    pub fn topics_reaching(&self, name: &ProcessorName) -> BTreeSet<TopicName> {
+        let mut topics = BTreeSet::new();
+        let mut seen = BTreeSet::new();
+        let mut waiting = vec![name.clone()];
+
+        while let Some(name) = waiting.pop() {
+            let Some(deployed) = self.processor(&name).filter(|_| seen.insert(name)) else {
+                continue;
+            };
+            let deployment = &deployed.deployment;
+            topics.extend(deployment.inputs().chain(deployment.lookup_topics()).cloned());
+
+            if let Some(Source::Repartition { writers, .. }) = deployment.stage.as_ref().map(|stage| &stage.source) {
+                waiting.extend(writers.iter().map(|writer| writer.processor.clone()));
+            }
+        }
+        topics
     }
 
     /// The status of one pipeline, with that of the processors upstream of each stage.

@@ -65,7 +65,7 @@ pub enum Rule {
     Transaction(Operation),
     /// The changelog topic stands for its processor, because Kafka's resource types are fixed.
     Processor(Operation),
-    /// What quotes a processor's records needs Describe on the processor and Read on its inputs and lookup topics.
+    /// What quotes a processor's records needs Describe on the processor and Read on all topics whose data reaches it.
     ProcessorRecords,
     /// The topic `NAME.` stands for a pipeline, so one rule for that prefix covers it with its processors and internal topics.
     Pipeline(Operation),
@@ -323,13 +323,9 @@ impl Shared {
                 .try_for_each(|operation| on_topic(operation, named("topic"))),
             Rule::ProcessorRecords => {
                 self.judge(Rule::Processor(Operation::Describe), named, check)?;
-                let found = ProcessorName::new(named("name"))
-                    .ok()
-                    .and_then(|name| self.plugins.processor(&name));
-                let mut inputs = found
-                    .iter()
-                    .flat_map(|it| it.deployment.inputs().chain(it.deployment.lookup_topics()));
-                inputs.try_for_each(|topic| on_topic(Operation::Read, topic.as_str()))
+                let name = ProcessorName::new(named("name")).ok();
+                let mut topics = name.iter().flat_map(|name| self.plugins.topics_reaching(name));
+                topics.try_for_each(|topic| on_topic(Operation::Read, topic.as_str()))
             }
         }
     }
