@@ -207,26 +207,6 @@ def a_plan_names_the_line_to_add_where_a_compacted_topic_is_summed(cluster, _adm
 
 
 @scenario
-def a_replay_is_refused_while_the_output_has_rows_that_it_could_leave_behind(cluster, _admin):
-    pipelines = on_nodes(cluster, 1)
-    text = "  large: { from: orders, steps: [{ table: {} }, { filter: value > LEAST }], to: large }"
-    apply(pipelines, text.replace("LEAST", "0"))
-    send(pipelines, "orders", [(1, 1), (2, 5)])
-    expect_table(pipelines, "large", {"1": 1, "2": 5})
-
-    contains(apply(pipelines, text.replace("LEAST", "3")), "to apply it to all rows, replay")
-    contains(pipelines.command("pipeline", "replay", "large", "--yes", code=1), "rows in large that it no longer gives")
-
-    pipelines.command("pipeline", "pause", "large")
-    pipelines.api("DELETE", "topics/large")
-    pipelines.command("pipeline", "replay", "large", "--yes")
-    expect_table(pipelines, "large", {"2": 5})
-
-    pipelines.api("DELETE", "pipelines/large")
-    contains(apply(pipelines, text.replace("LEAST", "3")), "topic large already has records")
-
-
-@scenario
 def a_filtered_table_keeps_the_bytes_of_its_schema(cluster, admin):
     [node] = cluster.form(combined=1)
     schema_id = register_text_field(node, "orders-value", "item")

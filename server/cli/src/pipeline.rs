@@ -22,7 +22,7 @@ pub(crate) use self::apply::{apply, plan};
 
 /// In addition to `--timeout`, for a request that waits for tasks to end and replaces topics.
 const CHANGE_WAIT: Duration = Duration::from_secs(60);
-/// Likewise, for a request that waits for a backlog. The node ends it when the pipeline makes no progress.
+/// Likewise, for a request that waits for a backlog or reads a whole output. The node ends it when it makes no progress.
 const BACKLOG_WAIT: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Args, Debug)]
@@ -71,7 +71,7 @@ enum Verb {
         #[command(flatten)]
         pipeline: Named,
     },
-    /// Discard a pipeline's state and process its input again. Earlier results stay in their topics.
+    /// Discard a pipeline's state and process its input again. A table first deletes its rows. Other results stay.
     Replay {
         #[command(flatten)]
         pipeline: Named,
@@ -132,8 +132,9 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
             output,
         } => {
             confirm.confirm(&format!("discarding the state of pipeline {name}"))?;
-            let (api, target) = (api.waiting_longer(CHANGE_WAIT), path(name.as_str(), "/replay"));
-            let (_, plan) = api.send(Method::POST, &target, Payload::Nothing).await?;
+            let (patient, target) = (api.clone().waiting_longer(BACKLOG_WAIT), path(name.as_str(), "/replay"));
+            let replaying = patient.send(Method::POST, &target, Payload::Nothing);
+            let (_, plan) = api.while_responsive(replaying).await??;
             show::warn(&document(&plan)?);
             tell(&format!("{name} is replaying"));
             match output.is_json() {

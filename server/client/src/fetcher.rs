@@ -12,6 +12,7 @@ pub(crate) mod decode;
 mod fetch;
 mod last_records;
 mod marker_scan;
+mod producers;
 mod tail;
 #[cfg(test)]
 mod tests;
@@ -35,6 +36,7 @@ pub use caught_up::CaughtUp;
 pub(crate) use caught_up::Findings;
 pub use decode::record_bytes;
 pub use marker_scan::MarkerScan;
+pub use producers::BatchProducers;
 pub use tail::{Chunk, GRANTED_DECODED_BYTES_MAX, OutOfRange, Tail, TailOptions};
 
 /// The maximum decompressed size of one batch.
@@ -91,6 +93,8 @@ pub struct FetchLimits {
     pub isolation: Isolation,
     /// Whether to ask for [`Fetched::arrivals`].
     pub wants_arrivals: bool,
+    /// Whether to fill [`Fetched::producers`].
+    pub wants_producers: bool,
 }
 
 impl Default for FetchLimits {
@@ -101,6 +105,7 @@ impl Default for FetchLimits {
             wait: Duration::ZERO,
             isolation: Isolation::default(),
             wants_arrivals: false,
+            wants_producers: false,
         }
     }
 }
@@ -123,6 +128,7 @@ pub struct Fetched {
     pub log_start: Option<Offset>,
     /// When the records arrived. Apache Kafka and releases before 0.3.0 do not tell. Outside a node, append times stand in.
     pub arrivals: Arrivals,
+    pub producers: BatchProducers,
     /// How many of the offsets up to `next` belong to markers and aborted records.
     pub hidden_offsets: i64,
 }
@@ -224,6 +230,7 @@ impl Client {
                 let is_over = left.is_zero() && (nothing_skipped || position >= end);
                 let has_advanced = !records.is_empty() || !(needs_records || nothing_skipped);
                 if has_advanced || is_over {
+                    let producers = limits.wants_producers.then(|| BatchProducers::read(&answer.records));
                     let arrivals = if limits.wants_arrivals && self.local_id().is_none() {
                         answer.arrivals_or_append_times()
                     } else {
@@ -238,6 +245,7 @@ impl Client {
                         high_watermark: answer.high_watermark,
                         log_start: answer.log_start,
                         arrivals,
+                        producers: producers.unwrap_or_default(),
                         hidden_offsets,
                     });
                 }

@@ -206,7 +206,7 @@ impl Source {
                 FETCH_WAIT
             },
             isolation,
-            wants_arrivals: false,
+            ..FetchLimits::default()
         };
         // The changes of workers are transactions, and the next one waits until this node has passed their markers.
         let mut fetched = self.client.fetch_step(&context, &partition, position, &limits).await?;

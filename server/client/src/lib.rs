@@ -27,7 +27,9 @@ mod fake_node;
 pub use back_off::BackOff;
 pub use call::{Client, Options, Target};
 pub use error::Error;
-pub use fetcher::{CaughtUp, Chunk, FetchLimits, Fetched, Isolation, MarkerScan, OutOfRange, Start, Tail, TailOptions};
+pub use fetcher::{
+    BatchProducers, CaughtUp, Chunk, FetchLimits, Fetched, Isolation, MarkerScan, OutOfRange, Start, Tail, TailOptions,
+};
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
 pub use network::quotas::Budget;
 pub use network::{CallError, Connector, TokenError, TokenSource};

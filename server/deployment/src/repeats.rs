@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::operation::{JoinSpec, Kind, WindowSpec};
 use crate::records::{Deployment, From, ProcessorName, encode_value};
 use crate::running::Deployed;
+use crate::stage::Stage;
 use crate::string_encoded::{optional_text, text, texts};
 
 /// What earlier runs have left in a topic.
@@ -31,6 +32,9 @@ pub struct OutputHistory {
     /// The latest of the earlier runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_run: Option<Run>,
+    /// The last processor that started over here is part of a table, whose replay has deleted its earlier rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_deleted_rows: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -253,7 +257,9 @@ impl Repeats {
     /// Whether they certainly make the results of a processor that reads `input` wrong. A table that reads the same changes twice
     /// ends with the same values.
     pub(crate) fn harms(&self, input: &TopicName, reader: &Deployment) -> bool {
-        self.is_certain && (reader.operation.kind() != Kind::Table || self.origin != *input)
+        let begins_table = reader.stage.as_ref().is_some_and(Stage::begins_table_before_state);
+        let is_table = begins_table || reader.operation.kind() == Kind::Table;
+        self.is_certain && (!is_table || self.origin != *input)
     }
 }
 

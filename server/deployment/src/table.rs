@@ -9,7 +9,11 @@
 //!                       the join's topic ─────┘                      `…` stands for steps without state
 //! ```
 
+use crate::records::Deployment;
 use crate::stage::{Action, Stage, StateAction, StateStep};
+
+/// Each row in `to` has its pipeline's name in this header, so that a replay can tell it from the records of other writers.
+pub const PIPELINE_HEADER: &str = "table.pipeline";
 
 impl StateAction {
     /// Whether it takes and gives the rows of a table. A record that it rejects still deletes its row.
@@ -53,6 +57,15 @@ impl Stage {
     #[must_use]
     pub fn writes_rows(&self) -> bool {
         self.has_rows_in_state() || self.steps().any(|step| step.action.begins_table())
+    }
+}
+
+impl Deployment {
+    /// Whether it writes the rows of a table to `to`.
+    #[must_use]
+    pub fn writes_table(&self) -> bool {
+        let stage = self.stage.as_ref();
+        stage.is_some_and(|stage| stage.writes_as.is_none() && stage.writes_rows())
     }
 }
 

@@ -267,8 +267,8 @@ async fn set_paused(
 
 /// Replay a pipeline's input
 ///
-/// Discards the state of all steps and begins at the pipeline's `start`, also if it was paused. Earlier results stay in their
-/// topics. After an error, repeat the request.
+/// Discards the state of all steps and begins at the pipeline's `start`, also if it was paused. A pipeline with a `table` first
+/// deletes its earlier rows in `to`. Other results stay in their topics. After an error, repeat the request.
 #[utoipa::path(
     post,
     path = "/api/v1/pipelines/{name}/replay",

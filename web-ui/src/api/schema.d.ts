@@ -712,8 +712,8 @@ export interface paths {
         put?: never;
         /**
          * Replay a pipeline's input
-         * @description Discards the state of all steps and begins at the pipeline's `start`, also if it was paused. Earlier results stay in their
-         *     topics. After an error, repeat the request.
+         * @description Discards the state of all steps and begins at the pipeline's `start`, also if it was paused. A pipeline with a `table` first
+         *     deletes its earlier rows in `to`. Other results stay in their topics. After an error, repeat the request.
          */
         post: operations["replay_pipeline"];
         delete?: never;

@@ -82,7 +82,7 @@ const LONG: &[Stage] = &[
         "other_clusters",
     ]),
     Stage::new("pipelines", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "pipeline_results"]),
-    Stage::new("tables", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "tables"]),
+    Stage::new("tables", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "tables", "table_replays"]),
     Stage::new("nexmark", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "nexmark"]),
     Stage::new("debezium", HOUR, &["tests/cluster/run", "change_capture"]),
     Stage::new("memory", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "memory"]),

@@ -65,9 +65,10 @@ impl Plan {
             }
         }
 
-        let asked = api
-            .send(Method::POST, "/api/v1/pipeline-plan", Payload::Json(json!(request)))
-            .await;
+        // To add a table to a pipeline, the node reads its whole output.
+        let patient = api.clone().waiting_longer(super::BACKLOG_WAIT);
+        let asking = patient.send(Method::POST, "/api/v1/pipeline-plan", Payload::Json(json!(request)));
+        let asked = api.while_responsive(asking).await.flatten();
         let (_, response) = asked.map_err(|error| match error.downcast_ref::<HttpError>() {
             Some(HttpError::InvalidPipeline { errors, .. }) => {
                 source.refusal(&Vec::from_iter(errors.iter().map(file_error)))

@@ -25,7 +25,8 @@ impl ProcessorStatus {
     pub(super) fn repeated_output(&self) -> Option<Fault> {
         let is_own =
             |(topic, it): &(&TopicName, &Repeats)| it.origin == **topic && self.deployed.deployment.writes_to(topic);
-        let (topic, repeats) = self.repeats_in(self.histories.iter()).find(is_own)?;
+        let histories = self.histories.iter().filter(|(_, history)| !history.has_deleted_rows);
+        let (topic, repeats) = self.repeats_in(histories).find(is_own)?;
         let detail = format!(
             "{} Consumers get both. A new result does not replace an earlier one with another key or window.",
             cause(repeats)

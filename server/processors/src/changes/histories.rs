@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use client::admin::OffsetSpec;
 use client::log_bounds::{offsets, partitions_of};
+use deployment::pipeline::{Intent, PipelineName};
 use deployment::records::{DeploymentsKey, From, encode_value};
 use deployment::repeats::{Change, Histories, StoredHistory, TopicOffsets};
 use deployment::running::Deployed;
@@ -90,6 +91,11 @@ impl Writer<'_> {
             fresh_start,
         }
         .apply(&mut after, deployed);
+        if let Some(next) = next.filter(|_| is_fresh)
+            && let Some(history) = after.get_mut(&next.output)
+        {
+            history.has_deleted_rows = next.writes_table() && self.is_in_replay(name);
+        }
         after.retain(|topic, history| before.get(topic) != Some(history));
         for (topic, history) in after {
             if let Some(topic_id) = topics::find(self, &topic).await?.map(|it| it.id) {
@@ -99,6 +105,11 @@ impl Writer<'_> {
             }
         }
         Ok(())
+    }
+
+    fn is_in_replay(&self, stage: &ProcessorName) -> bool {
+        let pipeline = PipelineName::before_dot(stage.as_str()).and_then(|name| self.plugins.pipeline(&name));
+        pipeline.is_some_and(|pipeline| pipeline.record.unfinished == Some(Intent::Replay))
     }
 
     /// Whether a deleted processor of this name has left its state. False if that is unknown.

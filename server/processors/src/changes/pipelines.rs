@@ -5,15 +5,17 @@
 //! ```text
 //!                                              create   replay   delete
 //! 1. store the intent, and pause all stages      x        x        x
-//! 2. delete the stages, then their topics                 x        x
-//! 3. create the topics                           x        x
-//! 4. store the stages, and clear the intent      x        x
+//! 2. for a table, delete its rows in `to`                 x
+//! 3. delete the stages, then their topics                 x        x
+//! 4. create the topics                           x        x
+//! 5. store the stages, and clear the intent      x        x
 //! ```
 //! No stage runs between the first and the last step, and each step can be repeated. After a crash, the next change finds the
 //! intent and starts over.
 
 mod candidate;
 mod closing;
+mod earlier_rows;
 mod file_plan;
 mod plan;
 mod plugin_plan;
@@ -43,6 +45,7 @@ use super::start::{await_start, first_offsets};
 use super::{ProcessorChange, Writer, topics};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal};
+use crate::owner;
 use crate::plugins::Plugins;
 use crate::scripts::{NewScript, Scripts};
 
@@ -90,7 +93,8 @@ impl Plugins {
                 .keep_turn_during(Candidate::compile(&plugins, &caller, prepared))
                 .await?;
             let scripts = candidate.scripts.clone();
-            let change = Planner::new(&plugins, &caller).plan(candidate, false).await?;
+            let mut planner = Planner::new(&plugins, &caller);
+            let change = writer.keep_turn_during(planner.plan(candidate, false)).await?;
             if change.plan.needs_replay && !may_replay {
                 let Plan { name, loses_state, .. } = &change.plan;
                 let reasons = loses_state.join("; ");
@@ -131,7 +135,8 @@ impl Plugins {
                 .keep_turn_during(Candidate::compile(&plugins, &caller, prepared))
                 .await?;
             let scripts = candidate.scripts.clone();
-            let change = Planner::new(&plugins, &caller).plan(candidate, true).await?;
+            let mut planner = Planner::new(&plugins, &caller);
+            let change = writer.keep_turn_during(planner.plan(candidate, true)).await?;
             writer.carry_out(change, &scripts).await
         })
         .await
@@ -262,6 +267,10 @@ impl Writer<'_> {
         // Nothing but its end keeps an earlier task from writing to a new repartition topic.
         if let Some(task) = self.stop_stages(name, &record).await? {
             return Err(still_runs(&task, "the pipeline is stopped; repeat the request"));
+        }
+        // The paused stages still end the transactions of their predecessors, and show a repeat how the rows were written.
+        if let Some((rows, (_, stage))) = change.earlier_rows.as_ref().zip(change.stages.last()) {
+            rows.delete(self, &owner::of(stage)).await?;
         }
         earlier_topics.retain(|topic| !change.keeps_dead_letters_in(topic));
         self.delete_stages(name, &record, &earlier_topics).await?;

@@ -34,6 +34,7 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
     wait: Duration::ZERO,
     isolation: Isolation::ReadUncommitted,
     wants_arrivals: false,
+    wants_producers: false,
 };
 /// Each look back into a changelog goes this many times as far as the last.
 const KEPT_STATE_STRIDE: i64 = 16;

@@ -7,9 +7,12 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use client::{Filled, Outcome, ProduceRecord, Producer, RecordError, RecordSlot};
+use deployment::Deployment;
 use deployment::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use deployment::running::TaskPhase;
+use deployment::table::PIPELINE_HEADER;
 use model::causes::describe;
 use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::logs::Level;
@@ -90,7 +93,7 @@ impl Job {
         let (results, misfits) = self.encode(results).await?;
         for (result, mut reason) in misfits {
             plugin::error::shorten(&mut reason);
-            let record = ResultEncoder { emit, last: None }.record(&result);
+            let record = ResultEncoder::new(&self.deployment, emit).record(&result);
             letters.push(self.refuse(&result, record, &self.deployment.output, &reason));
         }
         // All plugins run before the first write. Otherwise each retry for one that cannot run would repeat the other outputs.
@@ -188,7 +191,7 @@ impl Job {
             });
         }
 
-        let mut encoder = ResultEncoder { emit, last: None };
+        let mut encoder = ResultEncoder::new(&self.deployment, emit);
         let records: Vec<ProduceRecord> = results.iter().map(|result| encoder.record(result)).collect();
         let has_schema = results[0].output == 0 && self.outputs.encoder.is_some();
         let drafts = self.apply_plugins(topic, records, has_schema).await?;
@@ -266,7 +269,7 @@ impl Job {
         if results.is_empty() {
             return Ok(());
         }
-        let mut encoder = ResultEncoder { emit, last: None };
+        let mut encoder = ResultEncoder::new(&self.deployment, emit);
         let partitions = self.partitions(output).await?;
         let is_astray = |result: &mut ResultRow| result.partition.is_some_and(|it| it.get() >= partitions);
         for result in results.extract_if(.., is_astray) {
@@ -446,9 +449,25 @@ impl Job {
 struct ResultEncoder {
     emit: Option<Emit>,
     last: Option<(Window, Vec<Header>)>,
+    /// Set if the results for the first output are the rows of a table.
+    pipeline: Option<Header>,
 }
 
 impl ResultEncoder {
+    fn new(deployment: &Deployment, emit: Option<Emit>) -> Self {
+        let pipeline = deployment.pipeline().filter(|_| deployment.writes_table());
+        let pipeline = pipeline.map(|name| Header {
+            name: PIPELINE_HEADER.into(),
+            value: Some(Bytes::copy_from_slice(name.as_bytes())),
+        });
+
+        ResultEncoder {
+            emit,
+            last: None,
+            pipeline,
+        }
+    }
+
     fn headers<'a>(&'a mut self, result: &'a ResultRow) -> impl Iterator<Item = &'a Header> + Clone {
         let mut of_window: &[Header] = &[];
         if let Some((window, emit)) = result.window.zip(self.emit) {
@@ -456,9 +475,13 @@ impl ResultEncoder {
             let new = || (window, window_headers(window, emit).to_vec());
             of_window = &self.last.get_or_insert_with(new).1;
         }
-        // The marks of a redriven record mean nothing in another topic.
-        let is_kept = |header: &&Header| header.name != REDRIVE_TARGET && header.name != REDRIVE_OFFSET;
-        of_window.iter().chain(result.headers.iter().filter(is_kept))
+        // The marks of a redriven record and of a table's row mean nothing in another topic.
+        let is_kept = |header: &&Header| ![REDRIVE_TARGET, REDRIVE_OFFSET, PIPELINE_HEADER].contains(&&*header.name);
+        let pipeline = self.pipeline.as_ref().filter(|_| result.output == 0);
+        of_window
+            .iter()
+            .chain(result.headers.iter().filter(is_kept))
+            .chain(pipeline)
     }
 
     fn fill(&mut self, result: &ResultRow, slot: RecordSlot<'_>) -> Filled {

@@ -276,6 +276,7 @@ impl Job {
             wait,
             isolation: Isolation::ReadCommitted,
             wants_arrivals: true,
+            wants_producers: false,
         };
         let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
         parts

@@ -77,6 +77,10 @@ impl Prepared {
 }
 
 impl Candidate {
+    pub(super) fn writes_table(&self) -> bool {
+        self.compiled.stages.iter().any(|(_, stage)| stage.writes_table())
+    }
+
     pub(super) async fn compile(
         plugins: &Arc<Plugins>,
         caller: &CallContext,

@@ -17,6 +17,7 @@ use pipeline::plan::{Edit, compare, keep_layouts};
 use plugin::ModuleInfo;
 
 use super::candidate::{Candidate, module_info};
+use super::earlier_rows::EarlierRows;
 use super::plugin_plan::PluginChanges;
 use super::topic_plan::{Shape, Shapes};
 use crate::changes::deploying::check_count;
@@ -60,6 +61,8 @@ pub(super) struct Change {
     pub(super) record: StoredPipeline,
     /// Upstream first. An update has only those that differ.
     pub(super) stages: Vec<(ProcessorName, Deployment)>,
+    /// What a replay deletes before it starts a table over.
+    pub(super) earlier_rows: Option<EarlierRows>,
 }
 
 /// Plans one pipeline after another, each as if the earlier ones were applied.
@@ -109,13 +112,18 @@ impl<'a> Planner<'a> {
         let mut change = Change::decide(&candidate, current.as_ref(), &shapes, of_plugins, is_replay);
         if change.plan.action == PlanAction::Replay {
             check_deletion_enabled(plugins).await?;
-            self.check_earlier_rows(&candidate).await?;
+            change.earlier_rows = current
+                .as_ref()
+                .and_then(|current| EarlierRows::of(&candidate, current));
         }
         for (_, stage) in &change.stages {
             releases::check_deployment(plugins, stage).await?;
         }
         if !change.stages.is_empty() {
             self.check_stages(&candidate).await?;
+        }
+        if let Some(rows) = &change.earlier_rows {
+            rows.check(plugins).await?;
         }
         for topic in &mut change.plan.create_topics {
             if !shapes.has(&topic.name) {
@@ -199,43 +207,27 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// A table that starts over does not know the rows that it has written, so it would never delete them.
-    async fn has_earlier_rows(&self, candidate: &Candidate) -> Result<bool, Error> {
-        let last = candidate.compiled.stages.last();
-        if !last
-            .and_then(|(_, last)| last.stage.as_ref())
-            .is_some_and(Stage::writes_rows)
-        {
-            return Ok(false);
-        }
-
-        let offsets = self.offsets(&candidate.record.to).await?;
-        Ok(offsets.iter().any(|range| !range.is_empty()))
-    }
-
-    async fn check_earlier_rows(&self, candidate: &Candidate) -> Result<(), Error> {
-        if !self.has_earlier_rows(candidate).await? {
-            return Ok(());
-        }
-
-        let (name, to) = (&candidate.name, &candidate.record.to);
-        let detail = format!(
-            "pipeline {name} would start its table over, and rows in {to} that it no longer gives would stay there; set `to` to a new \
-             topic, or pause the pipeline and delete topic {to} first"
-        );
-        Err(Error::new(Refusal::OutputInUse, detail))
+    async fn has_records(&self, topic: &TopicName) -> Result<bool, Error> {
+        Ok(self.offsets(topic).await?.iter().any(|range| !range.is_empty()))
     }
 
     async fn warnings(&self, candidate: &Candidate, action: PlanAction) -> Result<Vec<String>, Error> {
         let mut warnings = Vec::from_iter(self.bypassed_serde(candidate));
-        if action == PlanAction::Create && self.has_earlier_rows(candidate).await? {
-            let to = &candidate.record.to;
+        let (to, is_table) = (&candidate.record.to, candidate.writes_table());
+        if action == PlanAction::Create && is_table && self.has_records(to).await? {
             warnings.push(format!(
                 "topic {to} already has records, and the table deletes only rows that it has written itself; set `to` to a new topic"
             ));
         }
         if action != PlanAction::Replay {
             return Ok(warnings);
+        }
+
+        let has_records = self.has_records(to).await?;
+        if has_records && is_table {
+            warnings.push(format!(
+                "the replay first deletes the earlier rows of the pipeline in {to}, so each is missing until it is computed again"
+            ));
         }
         let Candidate { record, compiled, .. } = candidate;
         if compiled
@@ -254,8 +246,7 @@ impl<'a> Planner<'a> {
                 ));
             }
         }
-        if self.offsets(&record.to).await?.iter().any(|it| !it.is_empty()) {
-            let to = &record.to;
+        if has_records && !is_table {
             warnings.push(format!(
                 "the replay adds its results to those in {to}; set `to` to a new topic to keep them apart"
             ));
@@ -299,6 +290,7 @@ impl Change {
             },
             record: candidate.record.clone(),
             stages: candidate.compiled.stages.clone(),
+            earlier_rows: None,
         };
         if let Some(current) = current {
             change.succeed(current, shapes, of_plugins.loses_state, is_replay);

@@ -1,0 +1,250 @@
+//! Deletes the rows that a pipeline has written to `to`, before a replay starts its table over.
+//!
+//! The new run has no state, so it would never delete a row that it no longer gives. The output itself says which rows there are,
+//! whatever steps, serdes and partitioner have made them.
+//!
+//! Invariants:
+//! - The earlier stages are paused, and the new ones are not stored yet. A repeat after a crash finds the rows that are left.
+//! - A tombstone has the key's bytes, the partition and the timestamp of the record that it deletes.
+//! - A transaction commits only if the turn for changes was still held after its last write. So no tombstone follows a new result.
+//! - A key stays if another writer has its last record.
+
+mod keys;
+mod scan;
+mod writers;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use client::log_bounds::partitions_of;
+use client::{CallContext, Isolation, ProduceRecord, ProducerOptions, Start, TransactionalProducer};
+use deployment::ProcessorName;
+use deployment::pipeline::{DeployedPipeline, PipelineName};
+use model::causes::describe;
+use model::{Offset, PartitionIndex, TopicName, TopicPartition};
+
+use self::keys::Keys;
+use self::scan::Scan;
+use self::writers::{Writers, WrittenBy};
+use super::candidate::Candidate;
+use crate::changes::Writer;
+use crate::changes::topics::find_topic;
+use crate::error::{Error, Refusal};
+use crate::plugins::Plugins;
+
+/// It keeps a transaction far from its timeout.
+const TRANSACTION_RECORDS_MAX: usize = 10_000;
+/// After a crash, readers of the output wait this long unless the replay is repeated.
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The rows of one pipeline in its output.
+pub(super) struct EarlierRows {
+    pipeline: PipelineName,
+    topic: TopicName,
+    /// Whether they all have [`PIPELINE_HEADER`](deployment::table::PIPELINE_HEADER).
+    are_marked: bool,
+}
+
+impl EarlierRows {
+    /// `None` unless the candidate's results are rows.
+    pub(super) fn of(candidate: &Candidate, current: &DeployedPipeline) -> Option<Self> {
+        if !candidate.writes_table() {
+            return None;
+        }
+
+        let topic = candidate.record.to.clone();
+        let are_marked = if current.stages.is_empty() {
+            // An unfinished replay deletes the stages only after the rows.
+            current.record.to == topic && current.record.steps.iter().any(|step| step.kind == "table")
+        } else {
+            let mut earlier = current.stages.iter().map(|stage| &stage.deployment);
+            earlier.any(|stage| stage.writes_table() && stage.output == topic)
+        };
+
+        Some(EarlierRows {
+            pipeline: candidate.name.clone(),
+            topic,
+            are_marked,
+        })
+    }
+
+    /// Refuses the replay if the output has a row that may or may not be the pipeline's.
+    pub(super) async fn check(&self, plugins: &Plugins) -> Result<(), Error> {
+        if self.are_marked {
+            return Ok(());
+        }
+
+        let writers = self.writers(plugins).await?;
+        for partition in self.partitions(plugins).await? {
+            let offsets = offsets_of(plugins, &partition, Isolation::ReadCommitted).await?;
+            let mut scan = Scan::new(plugins, &partition, offsets);
+            while let Some((record, producer)) = scan.next().await? {
+                if record.value.is_some() {
+                    writers.of(&partition, &record, producer)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the tombstones on behalf of `owner`.
+    pub(super) async fn delete(&self, writer: &mut Writer<'_>, owner: &CallContext) -> Result<(), Error> {
+        let plugins = writer.plugins;
+        let partitions = self.partitions(plugins).await?;
+        if partitions.is_empty() {
+            return Ok(());
+        }
+
+        let writers = writer.keep_turn_during(self.writers(plugins)).await?;
+        let mut producer = writer.keep_turn_during(self.start_producer(plugins)).await?;
+        for partition in &partitions {
+            // A task may have left a transaction open that still commits.
+            let offsets = offsets_of(plugins, partition, Isolation::ReadUncommitted);
+            let offsets = writer.keep_turn_during(offsets).await?;
+            let mut rows = RowReader {
+                plugins,
+                partition,
+                writers: &writers,
+                others_end: offsets.end,
+                unread: offsets,
+            };
+
+            while !rows.unread.is_empty() {
+                let keys = writer.keep_turn_during(rows.next_keys()).await?;
+                let mut tombstones = keys.into_tombstones(partition.partition).peekable();
+                while tombstones.peek().is_some() {
+                    let records = tombstones.by_ref().take(TRANSACTION_RECORDS_MAX).collect();
+                    self.commit(writer, &mut producer, owner, records).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn partitions(&self, plugins: &Plugins) -> Result<Vec<TopicPartition>, Error> {
+        let topic = find_topic(plugins, &self.topic).await?;
+        let mut partitions = topic.as_ref().map(partitions_of).unwrap_or_default();
+        partitions.sort();
+        Ok(partitions)
+    }
+
+    async fn writers(&self, plugins: &Plugins) -> Result<Writers<'_>, Error> {
+        if self.are_marked {
+            return Ok(Writers::by_header(&self.pipeline));
+        }
+        Writers::by_producer(plugins, &self.pipeline).await
+    }
+
+    /// Also ends the transaction of an interrupted replay. The id has the form of a task's, which users cannot take, and no stage
+    /// has its name.
+    async fn start_producer(&self, plugins: &Plugins) -> Result<TransactionalProducer, Error> {
+        let name = ProcessorName::new(format!("{}.output.replay", self.pipeline));
+        let name = name.expect("a pipeline's name leaves room for those of its stages");
+        let id = name.transactional_id(PartitionIndex::new(0));
+        let options = ProducerOptions {
+            inherited_topics: vec![self.topic.clone()],
+            ..ProducerOptions::default()
+        };
+
+        let client = plugins.client.clone();
+        Ok(TransactionalProducer::init(client, CallContext::node(), options, &id, TRANSACTION_TIMEOUT).await?)
+    }
+
+    async fn commit(
+        &self,
+        writer: &mut Writer<'_>,
+        producer: &mut TransactionalProducer,
+        owner: &CallContext,
+        tombstones: Vec<ProduceRecord>,
+    ) -> Result<(), Error> {
+        if let Err(error) = self.send(writer, producer, owner, tombstones).await {
+            // If the coordinator cannot be told, it aborts the transaction at its timeout.
+            let _ = producer.abort().await;
+            return Err(error);
+        }
+
+        let committed = writer.keep_turn_during(producer.commit()).await;
+        committed.map_err(|error| self.unfinished(&describe(&error)))
+    }
+
+    async fn send(
+        &self,
+        writer: &mut Writer<'_>,
+        producer: &TransactionalProducer,
+        owner: &CallContext,
+        tombstones: Vec<ProduceRecord>,
+    ) -> Result<(), Error> {
+        let sender = producer.producer().for_caller(owner);
+        let outcomes = writer.keep_turn_during(sender.send(&self.topic, tombstones)).await?;
+        if let Some(error) = outcomes.into_iter().find_map(Result::err) {
+            return Err(self.unfinished(&error.to_string()));
+        }
+        writer.confirm_turn().await
+    }
+
+    fn unfinished(&self, cause: &str) -> Error {
+        let EarlierRows { pipeline, topic, .. } = self;
+        let detail = format!(
+            "cannot delete the earlier rows in {topic}: {cause}; pipeline {pipeline} is stopped, so repeat the request, or set `to` to \
+             a new topic"
+        );
+        Error::new(Refusal::UnfinishedChange, detail)
+    }
+}
+
+async fn offsets_of(
+    plugins: &Plugins,
+    partition: &TopicPartition,
+    isolation: Isolation,
+) -> Result<Range<Offset>, Error> {
+    let position = |start| plugins.client.position(&plugins.context, partition, start, isolation);
+    Ok(position(Start::Earliest).await?..position(Start::Latest).await?)
+}
+
+/// Finds the pipeline's rows in one partition, as many at a time as fit into [`Keys`].
+struct RowReader<'a> {
+    plugins: &'a Plugins,
+    partition: &'a TopicPartition,
+    writers: &'a Writers<'a>,
+    unread: Range<Offset>,
+    /// No other writer has a row from here on. It saves a partition without such rows from being read more than twice.
+    others_end: Offset,
+}
+
+impl RowReader<'_> {
+    /// A key can come in several calls, which costs only a further tombstone.
+    async fn next_keys(&mut self) -> Result<Keys, Error> {
+        let mut keys = Keys::default();
+        let mut scan = Scan::new(self.plugins, self.partition, self.unread.clone());
+        self.unread.start = self.unread.end;
+
+        while let Some((record, producer)) = scan.next().await? {
+            if record.value.is_some() && self.writers.of(self.partition, &record, producer)? == WrittenBy::Pipeline {
+                keys.insert(&record);
+            } else {
+                keys.remove(&record);
+            }
+
+            if keys.is_full() {
+                self.unread.start = record.offset.plus(1);
+                break;
+            }
+        }
+
+        self.remove_keys_of_others(&mut keys).await?;
+        Ok(keys)
+    }
+
+    async fn remove_keys_of_others(&mut self, keys: &mut Keys) -> Result<(), Error> {
+        let mut scan = Scan::new(self.plugins, self.partition, self.unread.start..self.others_end);
+        self.others_end = self.unread.start;
+
+        while let Some((record, producer)) = scan.next().await? {
+            if record.value.is_some() && self.writers.of(self.partition, &record, producer)? == WrittenBy::Other {
+                keys.remove(&record);
+                self.others_end = record.offset.plus(1);
+            }
+        }
+        Ok(())
+    }
+}
