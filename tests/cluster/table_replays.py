@@ -210,16 +210,17 @@ def a_repeat_finishes_a_replay_whose_worker_was_killed(cluster, _admin):
 @extended_scenario
 def a_node_that_wakes_up_deletes_no_row_of_a_later_replay(cluster, _admin):
     pipelines = on_nodes(cluster, 3)
-    frozen, other, _ = cluster.brokers
+    frozen, other, third = cluster.brokers
     edited, expected = add_table(pipelines)
-    expected |= {"held": 1}
 
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        holder, request = start_held_replay(pipelines, pool, edited)
+        _holder, request = start_held_replay(pipelines, pool, edited)
         frozen.freeze()
-        until_equal(2, lambda: len(other.api("GET", "cluster")["brokers"]), "the number of brokers")
-        holder.commit()
+        for node in (other, third):
+            until_equal(2, lambda: len(node.api("GET", "cluster")["brokers"]), "the number of brokers")
 
+        # The holder may wait for the frozen node, so a successor ends its transaction.
+        Writer(other.bootstrap, "holder")
         elsewhere = Pipelines(cluster.directory, other.bootstrap, lambda: other)
         replay_after_failure(elsewhere)
         expect_table(elsewhere, "large", expected)
