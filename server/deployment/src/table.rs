@@ -12,8 +12,11 @@
 
 use bytes::{Buf, BufMut};
 
+use crate::records::Deployment;
 use crate::stage::{Action, Stage, StateAction, StateStep};
 
+/// Each row in `to` has its pipeline's name in this header, so that a replay can tell it from the records of other writers.
+pub const PIPELINE_HEADER: &str = "table.pipeline";
 /// The header with the [`RowOrigin`] of a record. It is added when the record has left its repartition topic.
 pub const ORIGIN_HEADER: &str = "table.origin";
 
@@ -119,6 +122,15 @@ impl Stage {
     #[must_use]
     pub fn writes_rows(&self) -> bool {
         self.has_rows_in_state() || self.steps().any(|step| step.action.begins_table())
+    }
+}
+
+impl Deployment {
+    /// Whether it writes the rows of a table to `to`.
+    #[must_use]
+    pub fn writes_table(&self) -> bool {
+        let stage = self.stage.as_ref();
+        stage.is_some_and(|stage| stage.writes_as.is_none() && stage.writes_rows())
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) use join::Partners;
 pub(super) use rows::Rows;
 
 use bytes::{Buf, BufMut, Bytes};
-use deployment::table::ORIGIN_HEADER;
+use deployment::table::{ORIGIN_HEADER, PIPELINE_HEADER};
 use model::Timestamp;
 use plugin::state::{Clock, KeyRange, State, StateError, Timer};
 use plugin::{Header, Row, Trap, TrapKind};
@@ -42,11 +42,19 @@ const ROW_BYTES_MAX: usize = 400 << 10;
 /// One call gives results for at most so many stored rows.
 const STORED_ROWS_PER_CALL_MAX: usize = 4_096;
 
-/// Whether only the stages of a table may see this header.
+/// Whether only the stages of a table may set this header.
 pub(crate) fn is_internal(name: &[u8]) -> bool {
-    [KEY, WINDOW, TARGET, CHANGE, EVENT_HEADER, ORIGIN_HEADER]
-        .iter()
-        .any(|own| name == own.as_bytes())
+    [
+        KEY,
+        WINDOW,
+        TARGET,
+        CHANGE,
+        EVENT_HEADER,
+        ORIGIN_HEADER,
+        PIPELINE_HEADER,
+    ]
+    .iter()
+    .any(|own| name == own.as_bytes())
 }
 
 /// The id of the row that a record changes.

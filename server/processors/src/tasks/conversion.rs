@@ -140,7 +140,7 @@ impl Job {
             }
         }
 
-        let is_table = refused_rows::writes_table(&self.deployment);
+        let is_table = self.deployment.writes_table();
         let mut written = Vec::with_capacity(outcomes.len());
         let mut refused = Vec::new();
         for (result, refusal) in outcomes {

@@ -2,15 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use deployment::Deployment;
 use streams::ResultRow;
 use streams::emit::WINDOW_START;
-
-/// Whether the results for `to` are the rows of a table. A repartition topic has neither a schema nor plugins.
-pub(super) fn writes_table(deployment: &Deployment) -> bool {
-    let stage = deployment.stage.as_ref();
-    stage.is_some_and(|stage| stage.writes_as.is_none() && stage.writes_rows())
-}
 
 /// The record that takes the place of a refused one. `None` if that is no value of a row.
 pub(super) fn deletion(refused: &ResultRow) -> Option<ResultRow> {
