@@ -55,6 +55,9 @@ pub struct Stage {
     /// Whether it writes to a join that gives its records without a partner too. It then passes on those without a key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub keeps_keyless: bool,
+    /// Whether the versions of a row can come from several sources at any time, and not only after their topic has grown.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub merges_versions: bool,
     /// The latest schemas of the pipeline's inputs when it was applied. The steps see other versions of those subjects through them.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub reader_schemas: Vec<OutputSchema>,

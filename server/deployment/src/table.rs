@@ -24,7 +24,7 @@ pub const ORIGIN_HEADER: &str = "table.origin";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowOrigin {
     pub position: RowPosition,
-    /// Whether another source may still send a record with a lower position, as one does that has been silent.
+    /// Whether another source may still send a version with a lower position, which must then be ignored.
     pub is_ahead: bool,
     /// No source will send a record with an earlier time.
     pub settled_ms: i64,

@@ -351,6 +351,7 @@ impl Draft {
                 writes_as: None,
                 stores_typed_keys: false,
                 keeps_keyless: false,
+                merges_versions: false,
                 reader_schemas: Vec::new(),
             },
         }

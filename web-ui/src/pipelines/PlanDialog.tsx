@@ -93,7 +93,7 @@ export function PlanDialog({ draft, plan, isNew, onClose }: PlanDialogProps) {
       >
         This discards the state of every step and begins again at the pipeline's <code>start</code>, even if it is paused. Input that has been
         deleted is missing from the new results, and <code>start: latest</code> skips all that is there now. Earlier results are kept, and the
-        new ones follow them, so consumers get both.
+        new ones follow them, so consumers get both. A pipeline with a <code>table</code> first deletes its earlier rows.
       </TypedConfirmation>
     );
   }

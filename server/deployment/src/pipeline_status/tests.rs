@@ -67,6 +67,7 @@ fn status() -> PipelineStatus {
         writes_as: Some(0),
         stores_typed_keys: false,
         keeps_keyless: false,
+        merges_versions: false,
         reader_schemas: Vec::new(),
     };
     let writer = Writer {

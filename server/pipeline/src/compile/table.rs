@@ -4,7 +4,8 @@ use deployment::operation::{JoinKind, JoinSpec, Operation, WindowSpec};
 use deployment::stage::{Action, Order, RowFormat, RowJoin, RowTarget, StateAction, StateStep, Template};
 
 use super::{Compiler, Draft, State};
-use crate::file::chain::{Aggregator, Body, Step};
+use crate::file::chain::{Aggregator, Body, Step, reads_value};
+use crate::file::table::split;
 
 /// The steps since `table`, or since its last aggregate or join. One step with state tracks the rows that they give.
 #[derive(Clone)]
@@ -39,12 +40,7 @@ impl Compiler<'_> {
         self.open.push(index, Action::Table { is_windowed, format });
         if format.is_some() {
             let state = State::new(StateAction::CompleteRows { is_joined: false }, Operation::default());
-            self.add_state(
-                index,
-                &format!("{}.read", step.state_name()),
-                false,
-                State { order, ..state },
-            );
+            self.add_tracker(index, &format!("{}.read", step.state_name()), State { order, ..state });
             order = Order::Arrival;
         }
 
@@ -127,6 +123,25 @@ impl Compiler<'_> {
     fn track_rows(&mut self, index: u16, target: RowTarget) {
         let Segment { name, order, .. } = self.table.clone().expect("the compiler is in a table");
         let state = State::new(StateAction::Rows(target), Operation::default());
-        self.add_state(index, &name, false, State { order, ..state });
+        self.add_tracker(index, &name, State { order, ..state });
+    }
+
+    /// Only the first step with state of a table has a strict order.
+    fn add_tracker(&mut self, index: u16, name: &str, state: State<'_>) {
+        let is_first = state.order == Order::Strict;
+        self.add_state(index, name, false, state);
+
+        let (events, _) = split(&self.pipeline.steps);
+        let has_several_topics = self.pipeline.sources().count() > 1;
+        self.open.stage.merges_versions = is_first && (has_several_topics || events.iter().any(may_spread_ids));
+    }
+}
+
+/// Whether records with one key can come from different partitions of the input after this step.
+fn may_spread_ids(step: &Step) -> bool {
+    match &step.body {
+        Body::Stateless(Action::Key(template)) => reads_value(template),
+        Body::Stateless(_) => false,
+        _ => !step.is_script(),
     }
 }

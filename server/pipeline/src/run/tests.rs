@@ -531,6 +531,7 @@ fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>)
         writes_as,
         stores_typed_keys: false,
         keeps_keyless: false,
+        merges_versions: false,
         reader_schemas: Vec::new(),
     }
 }

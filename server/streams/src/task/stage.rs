@@ -111,6 +111,7 @@ impl Staging {
                 let follows_left = matches!(options.definition, Definition::StreamTable(_));
                 let mut sequencer = Sequencer::new(writers, *order, follows_left, start);
                 sequencer.notes_origins = *order == Order::Strict && stage.has_rows_in_state();
+                sequencer.merges_versions = stage.merges_versions;
                 Front::Repartition(sequencer)
             }
         };

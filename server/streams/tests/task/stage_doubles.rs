@@ -137,6 +137,7 @@ fn deployment(input: &str, source: Source) -> Deployment {
             writes_as: None,
             stores_typed_keys: false,
             keeps_keyless: false,
+            merges_versions: false,
             reader_schemas: Vec::new(),
         }),
         ..decode_value(format!(r#"{{"input":"{input}",{fields}}}"#).as_bytes()).unwrap()

@@ -265,6 +265,7 @@ mod tests {
             writes_as: None,
             stores_typed_keys: false,
             keeps_keyless: false,
+            merges_versions: false,
             reader_schemas: Vec::new(),
         };
         let (mut counts, mut bytes) = (Counts::new(&stage), BytesMut::from("cursor"));

@@ -2,6 +2,9 @@
 //!
 //! A record does not wait for a silent source, which can then still send an older version of its row. The plugin remembers the rows
 //! for which that is possible, and ignores such a version. A replay would have had it first.
+//!
+//! If the id is the key of a single topic, a row changes its partition only when that topic grows. The version that arrives later is
+//! then the right one, whatever its time. So only a tombstone without an event time is remembered, which a replay has too early.
 
 use deployment::table::{RowOrigin, RowPosition};
 use model::Timestamp;
@@ -10,14 +13,23 @@ use super::envelope::SourceId;
 use super::sequencer::Bound;
 
 /// For the records of one release.
-#[derive(Default)]
 pub(super) struct Origins {
+    /// See [`deployment::stage::Stage::merges_versions`].
+    merges_versions: bool,
     /// By side of a join: the lowest that a source without a waiting record can still send, whether or not it is silent.
     lowest_of_empty: [Option<(Bound, SourceId)>; 2],
     value: Vec<u8>,
 }
 
 impl Origins {
+    pub(super) fn new(merges_versions: bool) -> Self {
+        Origins {
+            merges_versions,
+            lowest_of_empty: [None; 2],
+            value: Vec::new(),
+        }
+    }
+
     pub(super) fn note_empty(&mut self, side: usize, bound: (Bound, SourceId)) {
         let lowest = &mut self.lowest_of_empty[side];
         *lowest = Some(lowest.map_or(bound, |lowest| lowest.min(bound)));
@@ -29,6 +41,7 @@ impl Origins {
         side: usize,
         (carried_ms, source): (Bound, SourceId),
         timestamp: Timestamp,
+        has_time: bool,
         next: Option<(Bound, SourceId)>,
     ) -> &[u8] {
         // A tombstone without an event time does not move the carried time, so its timestamp has to place it.
@@ -40,7 +53,7 @@ impl Origins {
                 time_ms,
                 source: number_of(source),
             },
-            is_ahead: others.is_some_and(|others| others < (time_ms, source)),
+            is_ahead: (self.merges_versions || !has_time) && others.is_some_and(|others| others < (time_ms, source)),
             settled_ms: others.map_or(carried_ms, |(others_ms, _)| others_ms.min(carried_ms)),
         };
         self.value.clear();

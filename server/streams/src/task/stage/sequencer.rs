@@ -43,6 +43,8 @@ pub(super) struct Sequencer {
     follows_left: bool,
     /// Whether each record is released with its [origin](super::origins).
     pub notes_origins: bool,
+    /// See [`deployment::stage::Stage::merges_versions`].
+    pub merges_versions: bool,
     sources: BTreeMap<SourceId, Source>,
     /// The end of all that has been read.
     pub frontier: Offset,
@@ -85,6 +87,7 @@ impl Sequencer {
             order,
             follows_left,
             notes_origins: false,
+            merges_versions: false,
             sources: BTreeMap::new(),
             frontier: start,
             lent: Vec::new(),
@@ -182,7 +185,7 @@ impl Sequencer {
             let side = self.sides[id.writer_index()];
             if let Some(origins) = &mut origins {
                 let next = heads.peek().map(|Reverse(next)| *next);
-                let origin = origins.header_value(side, (time_ms, id), row.timestamp(), next);
+                let origin = origins.header_value(side, (time_ms, id), row.timestamp(), has_time, next);
                 let headers = row.headers().chain([(ORIGIN_HEADER.as_bytes(), Some(origin))]);
                 releasing.push(side, released, parts, headers);
             } else {
@@ -210,7 +213,7 @@ impl Sequencer {
     }
 
     fn origins(&self) -> Origins {
-        let mut origins = Origins::default();
+        let mut origins = Origins::new(self.merges_versions);
         for (id, source) in self.sources.iter().filter(|(_, source)| source.is_empty()) {
             origins.note_empty(self.sides[id.writer_index()], (bound_of(source.time), *id));
         }

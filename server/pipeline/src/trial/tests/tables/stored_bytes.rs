@@ -14,6 +14,7 @@ const STORE_ENTRY: &[u8] = &[2, 7];
 #[test]
 fn the_stored_bytes_of_a_table_stay() {
     let steps = [
+        "- key: '\"k\" + value.op.substring(1)'",
         "- table: { format: debezium }",
         "- join: { topic: right, on: value.to, as: found }",
         "- key: value.found",
