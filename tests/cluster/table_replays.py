@@ -20,6 +20,13 @@ topics:
   large: { partitions: PARTITIONS, configs: { cleanup.policy: compact } }
 pipelines:
 """
+JOINED = """
+topics:
+  orders: { partitions: 1, configs: { cleanup.policy: compact } }
+  limits: { partitions: 1 }
+pipelines:
+  large: { from: orders, steps: [{ table: {} }, { join: { topic: limits, as: limit } }], to: large }
+"""
 AMOUNTS = {number: number for number in range(1, 41)}
 
 
@@ -92,6 +99,24 @@ def rows_are_deleted_in_their_own_partitions_and_from_a_table_downstream(cluster
     pipelines.api("DELETE", "pipelines/large")
     contains(pipelines.apply(file(30, partitions=5)), "topic large already has records")
     assert "repeated_output" in codes(pipelines, "large", "warnings")
+
+
+@scenario
+def rows_stay_that_a_replay_could_not_compute_again(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    contains(pipelines.apply(JOINED), "topic limits deletes old records, so a replay would lack", "cleanup.policy=compact")
+    for topic in ("orders", "limits"):
+        send(pipelines, topic, [(1, {}), (2, {})])
+    rows = {key: {"limit": {}} for key in ("1", "2")}
+    expect_table(pipelines, "large", rows)
+
+    pipelines.api("DELETE", "topics/limits/records", {"partitions": [{"partition": 0, "before": 1}]})
+    contains(pipelines.command("pipeline", "replay", "large", "--yes", code=1), "first records of limits are deleted", "a new topic")
+    expect_table(pipelines, "large", rows)
+
+    elsewhere = pipelines.save(JOINED.replace("to: large", "to: other"))
+    contains(pipelines.command("apply", elsewhere, code=1), "other would get only the rows that change")
+    contains(pipelines.command("apply", elsewhere, "--replay"), "first records of limits are deleted")
 
 
 @scenario
@@ -198,6 +223,26 @@ def interrupted(pipelines, interrupt):
 def a_repeat_finishes_a_replay_that_a_kill_has_interrupted(cluster, _admin):
     pipelines = on_nodes(cluster, 1)
     interrupted(pipelines, restart(cluster, cluster.brokers[0]))
+
+
+@scenario
+def a_lookup_waits_while_a_replay_deletes_the_rows_of_its_table(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    edited, _ = add_table(pipelines)
+    pipelines.api("POST", "topics", {"name": "asked", "partitions": 1})
+    steps = [{"lookup": {"topic": "large", "key": "key", "as": "row"}}]
+    pipelines.api("PUT", "pipelines/answers", {"from": "asked", "steps": steps, "to": "answers"})
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        holder, request = start_held_replay(pipelines, pool, edited)
+        restart(cluster, cluster.brokers[0])()
+        request.result()
+    holder.commit()
+
+    send(pipelines, "asked", [(key, {}) for key in range(21, 40)])
+    until(lambda: codes(pipelines, "large", "faults"), "the status shows it", lambda found: "unfinished_change" in found)
+    replay_after_failure(pipelines)
+    expect_table(pipelines, "answers", {str(key): {"row": key} for key in range(21, 40)})
 
 
 @java_scenario

@@ -292,6 +292,9 @@ def a_truncate_deletes_the_rows_of_all_partitions_from_a_table_a_join_and_a_look
     processors = [processor["name"].removeprefix("joined.") for processor in status["processors"]]
     equal(["source", "table.read", "table", "join.right", "join.read", "join", "join.rows"], processors, "the processors")
 
+    text = "from: left\nsteps:\n- table: { format: debezium }\n- join: { topic: right, format: debezium, as: found }\nto: other"
+    equal(9, len(pipelines.api("POST", "pipeline-preview", {"text": text})["steps"][1]["records"]), "the joined rows of a preview")
+
     write_events("right", [1, 2], truncates_first=True)
     expect_table(pipelines, "joined", joined(range(9), [1, 2]))
     write_events("left", [2, 4], truncates_first=True)

@@ -99,6 +99,12 @@ pub struct StoredPipeline {
 }
 
 impl StoredPipeline {
+    /// Whether its results are rows.
+    #[must_use]
+    pub fn has_table(&self) -> bool {
+        self.steps.iter().any(|step| step.kind == "table")
+    }
+
     /// The topics of the file's `from`.
     pub fn inputs(&self) -> impl Iterator<Item = &TopicName> {
         std::iter::once(&self.from).chain(&self.more_inputs)

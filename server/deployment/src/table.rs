@@ -24,16 +24,23 @@ pub const ORIGIN_HEADER: &str = "table.origin";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowOrigin {
     pub position: RowPosition,
-    /// Whether another source may still send a version with a lower position, which must then be ignored.
-    pub is_ahead: bool,
-    /// No source will send a record with an earlier time.
+    pub retention: Retention,
+    /// No source will send a record with an earlier carried time.
     pub settled_ms: i64,
+}
+
+/// How long the position of a version must be remembered, so that one from another source with a lower position is ignored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retention {
+    None = 0,
+    UntilSettled = 1,
+    Always = 2,
 }
 
 /// Of two versions of a row from different sources, the one with the higher position counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RowPosition {
-    /// The record's event time, or the latest one before it in its source. It is not negative.
+    /// The record's event time, or the timestamp of a tombstone. It is not negative.
     pub time_ms: i64,
     pub source: u64,
 }
@@ -41,16 +48,17 @@ pub struct RowPosition {
 impl RowOrigin {
     pub fn put(self, bytes: &mut Vec<u8>) {
         self.position.put(bytes);
-        bytes.put_u8(self.is_ahead.into());
+        bytes.put_u8(self.retention as u8);
         bytes.put_i64(self.settled_ms);
     }
 
     /// `None` if the bytes are malformed.
     #[must_use]
     pub fn read(mut bytes: &[u8]) -> Option<Self> {
+        let retentions = [Retention::None, Retention::UntilSettled, Retention::Always];
         Some(RowOrigin {
             position: RowPosition::read(&mut bytes)?,
-            is_ahead: bytes.try_get_u8().ok()? != 0,
+            retention: *retentions.get(usize::from(bytes.try_get_u8().ok()?))?,
             settled_ms: bytes.try_get_i64().ok()?,
         })
     }

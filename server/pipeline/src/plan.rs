@@ -52,13 +52,19 @@ pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName
             findings.compare_state(state, successor);
         }
     }
+    if new.last.writes_table() && old.last.output != new.last.output {
+        let to = &new.last.output;
+        let loss =
+            format!("the table must be built again, because {to} would get only the rows that change from now on");
+        findings.losses.push(loss);
+    }
     if !findings.losses.is_empty() {
         return Edit::NeedsReplay(findings.losses);
     }
     findings.compare_steps(&old.tail, &new.tail);
-    if findings.has_edited_steps && new.last.stage.as_ref().is_some_and(Stage::writes_rows) {
+    if findings.has_edited_steps && new.last.writes_table() {
         let effect = "the edit applies to each row of the table from its next change on; to apply it to all rows, replay the \
-                      pipeline into a new `to`";
+                      pipeline";
         findings.changes.push(effect.to_owned());
     }
     findings.compare_settings(&old, &new);

@@ -31,6 +31,7 @@ use plugin::{Digest, InstanceLimits, Row, Transform};
 use streams::Plugin;
 use streams::emit::{WINDOW_END, WINDOW_START};
 
+use crate::file::chain::reads_value;
 use aggregate::Aggregate;
 use chain::Chain;
 use dedupe::Dedupe;
@@ -194,7 +195,12 @@ pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
         StateAction::Dedupe { within_ms } => Some(Plugin::Transform(Box::new(Dedupe::new(state.index, *within_ms)))),
         StateAction::Join { field } => Some(Plugin::Joiner(Box::new(Join::new(state.index, field)))),
         StateAction::Rows(target) => Some(Plugin::Transform(Box::new(Rows { label, target: *target }))),
-        StateAction::CompleteRows { .. } => Some(Plugin::Transform(Box::new(Completion::new(label)))),
+        StateAction::CompleteRows { .. } => {
+            let mut after = deployment.stage.iter().flat_map(|stage| &stage.after);
+            let joins_by_value =
+                after.any(|step| matches!(&step.action, Action::PrepareJoin(Some(key)) if reads_value(key)));
+            Some(Plugin::Transform(Box::new(Completion::new(label, joins_by_value))))
+        }
         StateAction::GroupRows(fields) => {
             let fields = aggregate::compile(label, fields)?;
             Some(Plugin::Transform(Box::new(Groups::new(label, fields, has_typed_keys))))

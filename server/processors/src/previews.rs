@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use client::{CallContext, Client, FetchLimits, Start};
 use deployment::pipeline::StoredPipeline;
+use deployment::stage::StateAction;
 use deployment::{Deployment, ProcessorName, typed_keys};
 use model::record_batch::Record;
 use model::{ErrorCode, Monotonic, PartitionIndex, Timestamp, TopicName};
@@ -326,6 +327,11 @@ impl Reader<'_> {
         let mut starts: BTreeMap<TopicName, Start> = BTreeMap::new();
         for (_, stage) in &compiled.stages {
             starts.extend(stage.lookup_topics().map(|topic| (topic.clone(), OTHERS.start)));
+            let state = stage.stage.as_ref().and_then(|stage| stage.state.as_ref());
+            if let Some(StateAction::JoinRows(join)) = state.map(|state| &state.action) {
+                starts.insert(join.topic.clone(), OTHERS.start);
+            }
+
             match &stage.operation.join {
                 Some(join) if stage.operation.joins_table() => {
                     starts.insert(join.with().clone(), OTHERS.start);

@@ -81,7 +81,15 @@ pub enum EventError {
 /// If it is not the change of a table.
 pub fn event(value: Option<&[u8]>) -> Result<Event, EventError> {
     let whole = value.map_or(Some(Tree::Null), parse).ok_or(EventError::NotJson)?;
-    let (mut event, schema) = unwrapped(whole);
+
+    // A step before the table may have set further fields beside these two.
+    let (mut event, schema) = match whole {
+        mut whole if ["schema", "payload"].iter().all(|name| whole.get(name).is_some()) => (
+            take(&mut whole, "payload").unwrap_or(Tree::Null),
+            take(&mut whole, "schema"),
+        ),
+        whole => (whole, None),
+    };
 
     let change = match event.get("op").and_then(Tree::text) {
         Some("r" | "c" | "u") => Change::Row(row(&mut event, schema.as_ref())?),
@@ -162,7 +170,7 @@ fn parse(json: &[u8]) -> Option<Tree> {
     Tree::parse(std::str::from_utf8(json).ok()?).ok()
 }
 
-/// The payload and its schema. A key can have two columns with those names, but no column has the form of a schema.
+/// The payload of a key, and its schema. A key can have two columns with those names, but no column has the form of a schema.
 fn unwrapped(mut whole: Tree) -> (Tree, Option<Tree>) {
     let is_schema = |schema: &Tree| schema.get("type").is_some() || *schema == Tree::Null;
     if whole.members().len() != 2 || !whole.get("schema").is_some_and(is_schema) {

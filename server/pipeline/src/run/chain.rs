@@ -32,6 +32,7 @@ pub(super) struct Chain {
     keeps_partitions: bool,
     has_typed_keys: bool,
     feeds_join: bool,
+    begins_in_table: bool,
     decoder: Option<Arc<dyn Decoder>>,
     /// Set if a step reads decoded keys.
     pub(super) key_decoder: Option<Arc<dyn Decoder>>,
@@ -74,6 +75,7 @@ impl Chain {
             feeds_join: steps
                 .last()
                 .is_some_and(|step| matches!(step.action, Action::PrepareJoin(_))),
+            begins_in_table,
             decoder: None,
             key_decoder: None,
             keeps_bytes: true,
@@ -144,6 +146,9 @@ impl Chain {
             }
         }
 
+        if self.feeds_join && self.begins_in_table {
+            run.drop_deleted_values();
+        }
         if self.has_typed_keys && self.feeds_join {
             run.mark_for_join();
         }

@@ -193,6 +193,10 @@ impl Step {
         })
     }
 
+    pub(super) fn reads_events(&self) -> bool {
+        matches!(self.work, Work::ReadDebezium)
+    }
+
     /// See [`stage::Stage::keeps_keyless`].
     pub(super) fn keep_keyless(&mut self) {
         if let Work::PrepareJoin(key) = &mut self.work {

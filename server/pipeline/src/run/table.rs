@@ -7,8 +7,9 @@
 //!   table.change   | kind u8 | version i64 |   on the way through a join
 //!   table.event    | 1 if columns are left out, u8 | table u64 | time i64 |   on the way to `Completion`
 //!   table.origin   see `RowOrigin`
+//!   table.deleted  marks the last value of a deleted row, until a join has taken its key from it
 //! ```
-//! All but the last are in repartition topics and in the state, so their form must not change. No result has them.
+//! All but the last two are in repartition topics and in the state, so their form must not change. No result has them.
 
 mod completion;
 mod group_index;
@@ -33,6 +34,7 @@ const KEY: &str = "table.key";
 const WINDOW: &str = "table.window";
 const TARGET: &str = "table.target";
 const CHANGE: &str = "table.change";
+pub(super) const DELETED_HEADER: &str = "table.deleted";
 pub(super) const EVENT_HEADER: &str = "table.event";
 
 /// The longest key of a row, a group or a partner. Two of them and an order become one key of the state.
@@ -49,6 +51,7 @@ pub(crate) fn is_internal(name: &[u8]) -> bool {
         WINDOW,
         TARGET,
         CHANGE,
+        DELETED_HEADER,
         EVENT_HEADER,
         ORIGIN_HEADER,
         PIPELINE_HEADER,

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use client::{Isolation, Start};
 use deployment::operation::EmitSpec;
+use deployment::pipeline::Intent;
 use deployment::running::Deployed;
 use model::Offset;
 use model::causes::describe;
@@ -35,6 +36,8 @@ pub(super) struct FillerWatch {
     generation: Option<u64>,
     /// Each comes after those that write its inputs.
     fillers: Vec<Deployed>,
+    /// Whether a replay is deleting rows from a table, or from a topic that fills one. Its own stages may be missing meanwhile.
+    awaits_replay: bool,
     /// The tables are complete for the records of the input below this offset.
     covered: Offset,
     /// It holds at most one future, which gives the next value of `covered`.
@@ -51,7 +54,15 @@ impl Job {
 
         let watch = &mut self.stage.fillers;
         let next = steps[0].next;
-        if watch.fillers.is_empty() || steps[0].batch.is_empty() || next <= watch.covered {
+        if steps[0].batch.is_empty() {
+            return true;
+        }
+        if watch.awaits_replay {
+            // The end of the replay is a change, which ends the round.
+            watch.round.spawn(std::future::pending());
+            return false;
+        }
+        if watch.fillers.is_empty() || next <= watch.covered {
             return true;
         }
 
@@ -104,8 +115,17 @@ impl Job {
             }
         }
 
+        let filler_inputs = fillers.iter().flat_map(|filler| filler.deployment.inputs());
+        let needed = Vec::from_iter(self.deployment.lookup_topics().chain(filler_inputs));
+        let pipelines = self.parts.deployments.pipelines();
+        let mut records = pipelines.iter().map(|pipeline| &pipeline.record);
+        let awaits_replay = records.any(|record| {
+            record.unfinished == Some(Intent::Replay) && record.has_table() && needed.contains(&&record.to)
+        });
+
         self.stage.fillers = FillerWatch {
             generation,
+            awaits_replay,
             fillers,
             ..FillerWatch::default()
         };

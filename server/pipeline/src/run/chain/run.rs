@@ -20,7 +20,7 @@ use crate::run::keys::KeyReader;
 use crate::run::module::ModuleStep;
 use crate::run::rows::Change;
 use crate::run::step::{EXPLODED_RECORDS_MAX, Effect, Step};
-use crate::run::table::{self, EVENT_HEADER, EventHeader};
+use crate::run::table::{self, DELETED_HEADER, EVENT_HEADER, EventHeader};
 use crate::run::{record_of, window_of};
 
 use super::{Chain, origin_of};
@@ -108,6 +108,8 @@ impl<'a> Run<'a> {
                 self.times.push(time.as_ref().ok().copied());
                 match time {
                     Ok(time) => record.timestamp = time,
+                    // It has been rejected for this, and still deletes its rows.
+                    Err(_) if self.deletes_rows && is_truncation(&record, &chain.first) => {}
                     Err(error) => {
                         self.reject(None, format!("{TIME_BLAME}{error}"));
                         continue;
@@ -143,6 +145,15 @@ impl<'a> Run<'a> {
             .bytes()
             .filter(|_| self.quotes_key)
             .and_then(typed_keys::quoted)
+    }
+
+    /// Makes tombstones of the deleted rows that have kept their value for the key of a join.
+    pub(super) fn drop_deleted_values(&mut self) {
+        for row in &mut self.rows {
+            if row.headers.pop_if(|header| header.name == DELETED_HEADER).is_some() {
+                row.value = None;
+            }
+        }
     }
 
     /// See [`marked_for_join`].
@@ -186,12 +197,18 @@ impl<'a> Run<'a> {
             self.emit(0, record);
             return Ok(());
         };
-        if step.is_in_table && self.deletes_rows && record.value.bytes().is_some() {
+        let is_deleted = step.is_in_table && self.deletes_rows && record.value.bytes().is_some();
+        if is_deleted && !is_truncation(record, steps) {
             return self.pass_tombstone(steps, record, budget);
         }
 
         let index = step.label.index;
-        match step.apply(record, budget).map_err(|reason| (index, reason))? {
+        let effect = match step.apply(record, budget) {
+            Ok(effect) => effect,
+            Err(_) if is_truncation(record, rest) => Effect::Pass,
+            Err(reason) => return Err((index, reason)),
+        };
+        match effect {
             Effect::Pass => self.pass(rest, record, budget)?,
             Effect::Drop => {
                 self.note(index, Fate::Dropped);
@@ -468,6 +485,13 @@ impl<'a> Run<'a> {
     fn is_rejected(&self, row: &OutputRow) -> bool {
         self.rejected.contains_key(&origin_of(row))
     }
+}
+
+/// Whether a later step reads the record as a TRUNCATE. That has neither a key nor a row, so a step that needs one does not apply to it.
+#[cold]
+fn is_truncation(record: &Record<'_>, later: &[Step]) -> bool {
+    later.iter().any(Step::reads_events)
+        && debezium::event(record.value.bytes()).is_ok_and(|event| event.change == debezium::Change::Truncation)
 }
 
 fn tombstone(row: OutputRow) -> OutputRow {

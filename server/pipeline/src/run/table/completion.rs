@@ -21,7 +21,9 @@ use plugin::{Batch, CallError, Output, OutputRow, Rejection, Row, Transform};
 use schemas::debezium::{self, Event};
 
 use super::overtaking::{Overtaking, origin_of};
-use super::{CallSize, EVENT_HEADER, Failure, ROW_BYTES_MAX, find, go_on_later, headers_without};
+use super::{
+    CallSize, DELETED_HEADER, EVENT_HEADER, Failure, ROW_BYTES_MAX, find, go_on_later, header, headers_without,
+};
 use crate::run::Label;
 use crate::run::rows::EventPlace;
 
@@ -31,6 +33,8 @@ const OWED: &str = "owed";
 
 pub(in crate::run) struct Completion {
     label: Label,
+    /// Whether a deletion goes on with the row's last value, because a join takes its key from that.
+    keeps_deleted_values: bool,
     call_size: CallSize,
 }
 
@@ -51,14 +55,16 @@ struct Truncation {
 struct Call<'a> {
     state: &'a mut dyn State,
     output: &'a mut Output,
+    keeps_deleted_values: bool,
     /// By table, as far as they have been read.
     truncations: BTreeMap<u64, Option<Truncation>>,
 }
 
 impl Completion {
-    pub(in crate::run) fn new(label: Label) -> Self {
+    pub(in crate::run) fn new(label: Label, keeps_deleted_values: bool) -> Self {
         Completion {
             label,
+            keeps_deleted_values,
             call_size: CallSize::default(),
         }
     }
@@ -73,6 +79,7 @@ impl Completion {
         let mut call = Call {
             state: &mut *state,
             output,
+            keeps_deleted_values: self.keeps_deleted_values,
             truncations: BTreeMap::new(),
         };
         work(&mut call).map_err(|failure| failure.blamed_on(self.label))
@@ -107,11 +114,11 @@ impl Call<'_> {
     fn take_all(&mut self, rows: &Batch) -> Result<(), Failure> {
         let mut overtaking = Overtaking::begin(self.state)?;
         for row in rows.rows() {
-            let header = find(row.headers(), EVENT_HEADER).and_then(EventHeader::read);
-            let header = header.ok_or(Failure::Damaged)?;
+            let event = find(row.headers(), EVENT_HEADER).and_then(EventHeader::read);
+            let event = event.ok_or(Failure::Damaged)?;
             let place = EventPlace {
-                table: header.table,
-                time_ns: header.time_ns,
+                table: event.table,
+                time_ns: event.time_ns,
                 source: origin_of(&row).map_or(0, |origin| origin.position.source),
                 sequence: row.offset().get(),
             };
@@ -119,7 +126,7 @@ impl Call<'_> {
             match row.key() {
                 None => self.truncate(place, row.timestamp())?,
                 Some(id) if overtaking.admit(&row, id, self.state)? => {
-                    self.take(&row, id, place, header.is_incomplete)?
+                    self.take(&row, id, place, event.is_incomplete)?
                 }
                 Some(_) => {}
             }
@@ -132,28 +139,42 @@ impl Call<'_> {
         let is_truncated = self.truncation_after(&place)?.is_some();
         let mut value = row.shared_value().filter(|_| !is_truncated);
 
-        if let Some(incomplete) = value.as_ref().filter(|_| is_incomplete) {
-            let mut previous = self.state.get(ROWS, id)?;
+        let mut previous = None;
+        if is_incomplete || (value.is_none() && self.keeps_deleted_values) {
+            previous = self.state.get(ROWS, id)?;
             previous.as_mut().map(read_place).transpose()?;
+        }
+        if let Some(incomplete) = value.as_ref().filter(|_| is_incomplete) {
             value = Some(debezium::complete(incomplete, previous.as_deref()).into());
         }
 
-        if let Some(value) = &value {
-            // The next version of a row that is too large lacks its unchanged columns. It must not get those of an earlier one.
-            let mut stored = write_place(place);
-            stored.put_slice(if value.len() <= ROW_BYTES_MAX { value } else { &[] });
-            self.state.put(ROWS, id, &stored, None)?;
-        } else {
-            self.state.remove(ROWS, id)?;
-        }
-
-        Ok(self.output.send(OutputRow {
+        let result = OutputRow {
             origin: Some(row.index() as u32),
             key: row.shared_key(),
             value,
             headers: headers_without(row, &[EVENT_HEADER]),
             ..OutputRow::default()
-        })?)
+        };
+        let Some(value) = &result.value else {
+            return self.delete(id, previous, result);
+        };
+
+        // The next version of a row that is too large lacks its unchanged columns. It must not get those of an earlier one.
+        let mut stored = write_place(place);
+        stored.put_slice(if value.len() <= ROW_BYTES_MAX { value } else { &[] });
+        self.state.put(ROWS, id, &stored, None)?;
+        Ok(self.output.send(result)?)
+    }
+
+    fn delete(&mut self, id: &[u8], last_value: Option<Bytes>, mut tombstone: OutputRow) -> Result<(), Failure> {
+        self.state.remove(ROWS, id)?;
+
+        if self.keeps_deleted_values {
+            let Some(last_value) = last_value else { return Ok(()) };
+            tombstone.value = Some(last_value);
+            tombstone.headers.push(header(DELETED_HEADER, &[]));
+        }
+        Ok(self.output.send(tombstone)?)
     }
 
     fn truncate(&mut self, place: EventPlace, time: Timestamp) -> Result<(), Failure> {
@@ -189,12 +210,12 @@ impl Call<'_> {
             let Some(truncation) = self.truncation_after(&read_place(&mut stored)?)? else {
                 continue;
             };
-            self.state.remove(ROWS, &id)?;
-            self.output.send(OutputRow {
-                key: Some(id),
+            let tombstone = OutputRow {
+                key: Some(id.clone()),
                 timestamp: Some(truncation.time),
                 ..OutputRow::default()
-            })?;
+            };
+            self.delete(&id, Some(stored), tombstone)?;
         }
         Ok(())
     }

@@ -1,14 +1,14 @@
-//! Remembers the rows whose last version has gone ahead of a silent source, so that an older version from there is ignored.
+//! Remembers the positions of versions that may have overtaken an older one from another source, so that this one is ignored.
 //!
 //! ```text
 //!   ahead         | id                ──►   | time i64 | source u64 |
 //!   ahead.times   | time i64 | id     ──►   nothing
 //!   ahead.first   | nothing           ──►   | time i64 |     no row has an earlier one; absent if there is no row
 //! ```
-//! A row is forgotten once all sources have passed its time. While they all have records, nothing is stored.
+//! The last two have only the rows that are forgotten once all sources have passed their time. A stage has either those or the others.
 
 use bytes::{Buf, Bytes};
-use deployment::table::{ORIGIN_HEADER, RowOrigin, RowPosition};
+use deployment::table::{ORIGIN_HEADER, Retention, RowOrigin, RowPosition};
 use plugin::Row;
 use plugin::state::{KeyRange, State};
 
@@ -45,20 +45,25 @@ impl Overtaking {
         self.settled_ms = origin.settled_ms;
         self.rows += 1;
 
-        if self.first_ms.is_some()
+        let may_expire = self.first_ms.is_some();
+        if (may_expire || origin.retention == Retention::Always)
             && let Some(stored) = state.get(POSITIONS, id)?
         {
             let ahead = RowPosition::read(&mut &stored[..]).ok_or(Failure::Damaged)?;
             if ahead >= position {
                 return Ok(ahead.source == position.source);
             }
-            forget(&time_key(ahead.time_ms, id), state)?;
+            if may_expire {
+                forget(&time_key(ahead.time_ms, id), state)?;
+            }
         }
 
-        if origin.is_ahead {
+        if origin.retention != Retention::None {
             let mut stored = Vec::new();
             position.put(&mut stored);
             state.put(POSITIONS, id, &stored, None)?;
+        }
+        if origin.retention == Retention::UntilSettled {
             state.put(TIMES, &time_key(position.time_ms, id), &[], None)?;
             self.first_ms = Some(self.first_ms.unwrap_or(i64::MAX).min(position.time_ms));
         }

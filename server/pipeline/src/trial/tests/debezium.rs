@@ -99,6 +99,30 @@ fn a_join_sees_the_current_rows_and_none_from_before_a_truncate() {
 }
 
 #[test]
+fn a_join_by_a_column_no_longer_finds_a_row_that_is_deleted_or_truncated() {
+    let join = "join: { topic: rows, format: debezium, kind: left, key: value.n, stable_key: true, as: row }";
+    let row = |id: u32, n: u32, time_ms| event(id, "c", &format!(r#"{{"n":{n}}}"#), time_ms);
+    let mut trial = start(&Environment::default(), &[join]);
+
+    ask_for_all(&mut trial, 20);
+    let tombstone = record(Some(r#"{"id":13}"#), None, 10);
+    for event in [
+        row(11, 1, 1),
+        truncate(),
+        row(12, 2, 9),
+        row(13, 3, 9),
+        event(13, "d", "null", 10),
+        tombstone,
+    ] {
+        trial.push(&topic("rows"), None, event).unwrap();
+    }
+
+    let (rows, reasons) = outcome(trial);
+    assert_eq!(rows, FOUND_AFTER_TRUNCATE.map(|row| row.replace('8', "2")));
+    assert_eq!(reasons, [""; 0]);
+}
+
+#[test]
 fn a_lookup_sees_the_current_rows_and_none_from_before_a_truncate() {
     for key in ["key", "{ id: int(key) }"] {
         let environment = Environment::default();

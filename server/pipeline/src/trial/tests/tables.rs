@@ -464,6 +464,7 @@ fn an_edit_of_what_the_rows_are_stored_by_needs_a_replay() {
     for (part, edited, cause) in [
         ("value.id", "value.number", "the `key` before it"),
         ("value.to", "value.from", "`on` of the next join"),
+        ("to: out", "to: other", "would get only the rows that change"),
         ("topic: right", "topic: other", "its `topic` or its `kind`"),
         ("as: found", "as: found, kind: left", "its `topic` or its `kind`"),
         ("value.country", "value.city", "the `key` before it"),

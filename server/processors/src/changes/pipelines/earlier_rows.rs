@@ -55,7 +55,7 @@ impl EarlierRows {
         let topic = candidate.record.to.clone();
         let are_marked = if current.stages.is_empty() {
             // An unfinished replay deletes the stages only after the rows.
-            current.record.to == topic && current.record.steps.iter().any(|step| step.kind == "table")
+            current.record.to == topic && current.record.has_table()
         } else {
             let mut earlier = current.stages.iter().map(|stage| &stage.deployment);
             earlier.any(|stage| stage.writes_table() && stage.output == topic)

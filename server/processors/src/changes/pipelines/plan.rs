@@ -13,6 +13,7 @@ use deployment::running::{Deployed, DeploymentError};
 use deployment::stage::Stage;
 use deployment::{Deployment, ProcessorName};
 use model::TopicName;
+use pipeline::compile::Compiled;
 use pipeline::plan::{Edit, compare, keep_layouts};
 use plugin::ModuleInfo;
 
@@ -123,6 +124,10 @@ impl<'a> Planner<'a> {
             self.check_stages(&candidate).await?;
         }
         if let Some(rows) = &change.earlier_rows {
+            // An unfinished replay has passed this check, and may have deleted rows since.
+            if current.is_some_and(|current| current.record.unfinished.is_none()) {
+                self.check_rows_come_back(&candidate).await?;
+            }
             rows.check(plugins).await?;
         }
         for topic in &mut change.plan.create_topics {
@@ -211,6 +216,36 @@ impl<'a> Planner<'a> {
         Ok(self.offsets(topic).await?.iter().any(|range| !range.is_empty()))
     }
 
+    /// The topics of `from` and of joins whose first records are deleted.
+    async fn shortened_inputs<'c>(&self, candidate: &'c Candidate) -> Result<Vec<&'c TopicName>, Error> {
+        let Compiled { inputs, stages, .. } = &candidate.compiled;
+        let mut shortened = Vec::new();
+        for topic in inputs {
+            let is_replayed = stages.iter().any(|(_, stage)| stage.input == *topic);
+            if is_replayed && self.offsets(topic).await?.iter().any(|offsets| offsets.start > 0) {
+                shortened.push(topic);
+            }
+        }
+        Ok(shortened)
+    }
+
+    /// The output may be the only place that still has the results of deleted records.
+    async fn check_rows_come_back(&self, candidate: &Candidate) -> Result<(), Error> {
+        let (name, to) = (&candidate.name, &candidate.record.to);
+        let Some(input) = self.shortened_inputs(candidate).await?.pop() else {
+            return Ok(());
+        };
+        if !self.has_records(to).await? {
+            return Ok(());
+        }
+
+        let detail = format!(
+            "the first records of {input} are deleted, so the replay of pipeline {name} would delete rows in {to} that it cannot \
+             compute again; set `to` to a new topic, or pause the pipeline and delete topic {to} first"
+        );
+        Err(Error::new(Refusal::OutputInUse, detail))
+    }
+
     async fn warnings(&self, candidate: &Candidate, action: PlanAction) -> Result<Vec<String>, Error> {
         let mut warnings = Vec::from_iter(self.bypassed_serde(candidate));
         let (to, is_table) = (&candidate.record.to, candidate.writes_table());
@@ -239,12 +274,10 @@ impl<'a> Planner<'a> {
             warnings.extend(record.inputs().map(skipped));
             return Ok(warnings);
         }
-        for from in record.inputs() {
-            if self.offsets(from).await?.iter().any(|offsets| offsets.start > 0) {
-                warnings.push(format!(
-                    "the first records of {from} are deleted, so the results of the replay lack them"
-                ));
-            }
+        for input in self.shortened_inputs(candidate).await? {
+            warnings.push(format!(
+                "the first records of {input} are deleted, so the results of the replay lack them"
+            ));
         }
         if has_records && !is_table {
             warnings.push(format!(
@@ -300,6 +333,7 @@ impl Change {
         let starts_over = matches!(change.plan.action, PlanAction::Create | PlanAction::Replay);
         if starts_over {
             change.plan.warnings.extend(shapes.retention_warnings(candidate));
+            change.plan.warnings.extend(shapes.warnings_of_expiring_rows(candidate));
         }
         change.plan.create_topics = shapes.topics_to_create(candidate, starts_over);
         if change.plan.action == PlanAction::None && !change.plan.create_topics.is_empty() {

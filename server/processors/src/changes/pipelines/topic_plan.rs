@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use client::admin::{ConfigResource, CreatedTopic, NewTopic};
 use deployment::Deployment;
 use deployment::pipeline::{DeployedPipeline, PipelineName};
-use deployment::stage::Source;
+use deployment::stage::{RowFormat, Source, Stage};
 use model::{TopicId, TopicName};
 
 use super::candidate::Candidate;
@@ -199,13 +199,14 @@ impl Shapes {
             );
             return Err(Error::field("join", reason));
         }
-        let mut tables = compiled.stages.iter().flat_map(|(_, stage)| stage.lookup_topics());
-        match tables.find(|topic| !self.is_compacted(topic) && !self.keeps_all_records(topic)) {
+        let stages = compiled.stages.iter().flat_map(|(_, deployment)| &deployment.stage);
+        let mut tables = stages.flat_map(Stage::lookup_tables);
+        match tables.find(|(topic, _)| !self.is_compacted(topic) && !self.keeps_all_records(topic)) {
             None => Ok(()),
-            Some(topic) => {
+            Some((topic, format)) => {
                 let reason = format!(
-                    "pipeline {name} needs topic {topic} to be compacted, because retention would remove keys; run `millstream topic \
-                     alter {topic} --set {CLEANUP_KEY}={COMPACTED}`, or set that under `topics` in the file"
+                    "pipeline {name} needs topic {topic} to keep all its keys, and retention would remove some; {}",
+                    way_to_keep_rows(topic, format)
                 );
                 Err(Error::field("lookup", reason))
             }
@@ -249,6 +250,30 @@ impl Shapes {
             )
         };
         limited.map(warning).collect()
+    }
+
+    /// Names the inputs of a table that delete a row which has not changed for long.
+    pub(super) fn warnings_of_expiring_rows(&self, candidate: &Candidate) -> Vec<String> {
+        let mut warnings = BTreeMap::new();
+        for (_, deployment) in &candidate.compiled.stages {
+            let topic = &deployment.input;
+            let Some(stage) = deployment
+                .stage
+                .as_ref()
+                .filter(|stage| stage.begins_table_before_state())
+            else {
+                continue;
+            };
+
+            if self.0.get(topic).is_some_and(Shape::deletes_old_records) {
+                let remedy = way_to_keep_rows(topic, stage.before.iter().find_map(|step| step.action.read_format()));
+                let warning = format!(
+                    "topic {topic} deletes old records, so a replay would lack the rows that have not changed since; {remedy}"
+                );
+                warnings.insert(topic, warning);
+            }
+        }
+        warnings.into_values().collect()
     }
 
     pub(super) fn tasks_of(&self, candidate: &Candidate, stage: &Deployment) -> Option<u32> {
@@ -314,6 +339,17 @@ impl Shapes {
 
     fn setting(&self, topic: &TopicName, key: &str) -> Option<&str> {
         self.0.get(topic)?.configs.get(key).map(String::as_str)
+    }
+}
+
+/// A compacted topic refuses the event for a TRUNCATE, which stops the connector.
+fn way_to_keep_rows(topic: &TopicName, format: Option<RowFormat>) -> String {
+    let alter = format!("run `millstream topic alter {topic} --set");
+    match format {
+        None => format!("{alter} {CLEANUP_KEY}={COMPACTED}`, or set that under `topics` in the file"),
+        Some(RowFormat::Debezium) => format!(
+            "{alter} {RETENTION_KEY}=-1`, or set {CLEANUP_KEY}={COMPACTED} if the connector skips TRUNCATE, as it does by default"
+        ),
     }
 }
 

@@ -1,12 +1,13 @@
 //! Tells the plugin of a table where each record stands among those of all sources, whatever the pace.
 //!
-//! A record does not wait for a silent source, which can then still send an older version of its row. The plugin remembers the rows
-//! for which that is possible, and ignores such a version. A replay would have had it first.
+//! The sources are merged by carried time, which is not enough. A record does not wait for a silent source, and one that is out of order
+//! in its own source carries a later time than it has. So where versions are merged, the plugin remembers the event time of every row, and
+//! ignores an older version from another source.
 //!
 //! If the id is the key of a single topic, a row changes its partition only when that topic grows. The version that arrives later is
 //! then the right one, whatever its time. So only a tombstone without an event time is remembered, which a replay has too early.
 
-use deployment::table::{RowOrigin, RowPosition};
+use deployment::table::{Retention, RowOrigin, RowPosition};
 use model::Timestamp;
 
 use super::envelope::SourceId;
@@ -44,16 +45,20 @@ impl Origins {
         has_time: bool,
         next: Option<(Bound, SourceId)>,
     ) -> &[u8] {
-        // A tombstone without an event time does not move the carried time, so its timestamp has to place it.
-        let time_ms = carried_ms.max(timestamp.millis()).max(0);
+        let time_ms = timestamp.millis().max(0);
         let others = self.lowest_of_empty[side].into_iter().chain(next).min();
+        let retention = match others {
+            Some(_) if self.merges_versions => Retention::Always,
+            Some(others) if !has_time && others < (time_ms, source) => Retention::UntilSettled,
+            _ => Retention::None,
+        };
 
         let origin = RowOrigin {
             position: RowPosition {
                 time_ms,
                 source: number_of(source),
             },
-            is_ahead: (self.merges_versions || !has_time) && others.is_some_and(|others| others < (time_ms, source)),
+            retention,
             settled_ms: others.map_or(carried_ms, |(others_ms, _)| others_ms.min(carried_ms)),
         };
         self.value.clear();

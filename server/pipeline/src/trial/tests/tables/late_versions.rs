@@ -39,18 +39,11 @@ fn table_after(format: &str, time: &str, versions: &[Version], is_live: bool) ->
 }
 
 /// The topic in which a row has reached the latest time has its current version.
-fn expected(versions: &[Version], has_time_expression: bool) -> BTreeMap<String, Value> {
-    let mut carried = [0; TOPICS.len()];
+fn expected(versions: &[Version]) -> BTreeMap<String, Value> {
     let mut last = BTreeMap::new();
     for (number, version) in versions.iter().enumerate() {
-        let carried = &mut carried[version.source];
-        let time_ms = version.time_ms.max(*carried);
-        if !(version.is_deletion && has_time_expression) {
-            *carried = time_ms;
-        }
-
         let own = last.entry((version.id, version.source)).or_insert((0, None));
-        *own = (time_ms.max(own.0), (!version.is_deletion).then_some(number));
+        *own = (version.time_ms.max(own.0), (!version.is_deletion).then_some(number));
     }
 
     let mut in_order = Vec::from_iter(last);
@@ -87,7 +80,7 @@ proptest! {
         format in prop::sample::select(&["", "format: debezium"]),
         time in prop::sample::select(&["timestamp", "value.at"]),
     ) {
-        let expected = expected(&versions, time == "value.at");
+        let expected = expected(&versions);
         prop_assert_eq!(&table_after(format, time, &versions, false), &expected);
         prop_assert_eq!(&table_after(format, time, &versions, true), &expected);
     }
@@ -108,10 +101,12 @@ fn an_older_version_from_another_topic_does_not_bring_a_deleted_row_back() {
 }
 
 #[test]
-fn a_row_is_remembered_only_until_all_partitions_have_passed_it() {
-    let mut run = Run::with(&[file(&["- key: value", "- table: {}"])], 2, Limits::default(), false);
+fn a_tombstone_of_a_keyed_topic_is_remembered_only_until_all_partitions_have_passed_it() {
+    let mut run = Run::with(&[file(&["- table: {}", "time: value.at"])], 2, Limits::default(), false);
     for id in 0..200 {
-        run.push_to("in", Some(PartitionIndex::new(id % 2)), "any", Some(json!(id)));
+        let partition = Some(PartitionIndex::new(id % 2));
+        run.push_to("in", partition, &id.to_string(), Some(json!({ "at": run.time_ms })));
+        run.push_to("in", partition, &id.to_string(), None);
         run.rest();
     }
 

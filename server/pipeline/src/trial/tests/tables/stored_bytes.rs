@@ -14,11 +14,11 @@ const STORE_ENTRY: &[u8] = &[2, 7];
 #[test]
 fn the_stored_bytes_of_a_table_stay() {
     let steps = [
-        "- key: '\"k\" + value.op.substring(1)'",
         "- table: { format: debezium }",
         "- join: { topic: right, on: value.to, as: found }",
         "- key: value.found",
         "- aggregate: { window: { type: global }, fields: { total: sum(value.to), most: max(value.to) } }",
+        "time: '1'",
     ];
     let mut run = Run::with(&[file(&steps)], 2, Limits::default(), false);
     let first = Some(PartitionIndex::new(0));
@@ -31,6 +31,7 @@ fn the_stored_bytes_of_a_table_stay() {
         Some(json!({ "op": "c", "after": { "to": 7 }, "ts_ns": 4 })),
     );
     run.push_to("right", first, "7", Some(json!("g")));
+    run.push_to("right", first, "8", None);
     run.rest();
 
     let mut found = String::new();

@@ -109,6 +109,34 @@ fn a_truncate_leaves_the_rows_of_another_table_in_the_same_topic() {
 }
 
 #[test]
+fn a_truncate_passes_the_steps_that_keep_the_rows_of_two_databases_apart() {
+    let steps = "- key: '[topic, key_json.payload.id]'\n- set: { payload.after.region: topic, seen: 1 }";
+    let text = format!("from: [eu, us]\nto: out\nsteps:\n{steps}\n{TABLE}\n");
+    let mut run = Run::with(&[text], 1, Limits::default(), false);
+
+    let key = Some(r#"{"schema":null,"payload":{"id":1}}"#);
+    for (name, key, op) in [("eu", key, "c"), ("us", key, "c"), ("eu", None, "t")] {
+        let event = json!({ "schema": null, "payload": { "op": op, "after": {}, "source": { "name": name } } });
+        let record = record(key, Some(&event.to_string()), 1);
+        run.trial.push(&topic(name), None, record).unwrap();
+    }
+
+    let expected = (r#"["us",1]"#.to_owned(), json!({ "region": "us" }));
+    assert_eq!(run.rest(), BTreeMap::from([expected]));
+    assert_eq!(run.reasons, [""; 0]);
+}
+
+#[test]
+fn a_truncate_that_is_rejected_for_its_time_still_deletes_the_rows() {
+    let mut run = Run::of(&[TABLE, "time: value.after.partner"]);
+    run.execute("in", "t", Statement::Write { id: 1, partner: 0 });
+    assert_eq!(run.rest().len(), 1);
+
+    run.execute("in", "t", Statement::Truncate { partition: 0 });
+    assert_eq!((run.rest().len(), run.reasons.len()), (0, 1));
+}
+
+#[test]
 fn a_truncate_of_many_rows_takes_several_steps_and_survives_a_crash() {
     let limits = Limits {
         step_results: 1_000,
