@@ -65,6 +65,19 @@ SCRIPTED = """
             };
     to: scripted
 """
+FRAGILE = """
+  fragile:
+    from: orders
+    steps:
+      - table: {}
+      - join: { topic: customers, on: 1, as: word }
+      - script: |
+          export default ({ value }) => {
+            if (value.is_fragile && value.word === "hoard") new Uint8Array(500 << 20);
+            return value.word;
+          };
+    to: fragile
+"""
 GROUPED = """
   grouped:
     from: orders
@@ -212,6 +225,19 @@ def a_row_is_deleted_if_a_script_drops_it_throws_or_runs_out_of_memory(cluster, 
     equal([[0, 0], [1, 2], [0, 0], [1, 2]], [[step["dropped"], step["rejected"]] for step in status["steps"]], "the counts")
     for name in ("source", "aggregate"):
         assert pipelines.api("GET", f"processors/scripted.{name}/status")["tasks"][0]["traps"] > 0
+
+
+@extended_scenario
+def a_change_reaches_all_its_partners_although_a_script_runs_out_of_memory_for_most(cluster, _admin):
+    """They are more than one call of the join may lose, so it must answer fewer at a time."""
+    pipelines = on_nodes(cluster, 1)
+    apply(pipelines, FRAGILE)
+    send(pipelines, "customers", [(1, "first")])
+    send(pipelines, "orders", [(key, {"is_fragile": key > 0}) for key in range(40)])
+    expect_table(pipelines, "fragile", {str(key): "first" for key in range(40)})
+
+    send(pipelines, "customers", [(1, "hoard")])
+    expect_table(pipelines, "fragile", {"0": "hoard"})
 
 
 @scenario

@@ -397,26 +397,6 @@ fn a_change_of_a_row_with_many_partners_takes_several_steps_and_survives_crashes
 }
 
 #[test]
-fn a_join_answers_fewer_rows_at_a_time_if_the_next_steps_make_too_much_of_them() {
-    let copies = ["value.found"; 100].join(", ");
-    let mut run = Run::of(&[
-        "- table: {}",
-        "- join: { topic: right, on: value.to, as: found }",
-        &format!("- map: [{copies}]"),
-        "- key: size(value)",
-        "- aggregate: { window: { type: global }, fields: { rows: count() } }",
-    ]);
-    for id in 0..600 {
-        run.push("in", &id.to_string(), Some(json!({ "to": 1 })));
-    }
-    run.rest();
-
-    run.push("right", "1", Some(json!("x".repeat(1_000))));
-    assert_eq!(run.rest()["100"], json!({ "rows": 600 }));
-    assert_eq!(run.reasons, [""; 0]);
-}
-
-#[test]
 fn the_updates_of_windows_are_rows_with_the_key_and_the_window_as_their_id() {
     let mut run = Run::of(&[
         "- aggregate: { name: spells, window: { type: session, gap: 10ms, grace: 1s }, fields: { n: count() } }",
