@@ -3,6 +3,7 @@
 import base64
 import concurrent.futures
 import json
+import time
 
 from tests.cluster.memory import expect_growth_below, resident_mib, start_node
 from tests.cluster.pipeline_results import on_nodes, on_two_workers
@@ -190,11 +191,11 @@ def a_replay_stops_if_the_output_refuses_its_tombstones(cluster, _admin):
     expect_table(pipelines, "large", {})
 
 
-def start_held_replay(pipelines, pool, edited):
-    """An open transaction holds the replay back at the last partition. Returns its writer, and the command, which must fail."""
+def start_held_replay(pipelines, pool, edited, code=1):
+    """An open transaction holds the replay back at the last partition. Returns its writer, and the command, which must end with `code`."""
     holder = Writer(pipelines.bootstrap, "holder")
     holder.begin([Record("large", 2, "held", 1)])
-    request = pool.submit(pipelines.command, "apply", edited, "--replay", code=1)
+    request = pool.submit(pipelines.command, "apply", edited, "--replay", code=code)
 
     with pipelines.reader(["large"]) as reader:
 
@@ -232,16 +233,17 @@ def a_lookup_waits_while_a_replay_deletes_the_rows_of_its_table(cluster, _admin)
     pipelines.api("POST", "topics", {"name": "asked", "partitions": 1})
     steps = [{"lookup": {"topic": "large", "key": "key", "as": "row"}}]
     pipelines.api("PUT", "pipelines/answers", {"from": "asked", "steps": steps, "to": "answers"})
+    send(pipelines, "asked", [(21, {})])
+    expect_table(pipelines, "answers", {"21": {"row": 21}})
 
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        holder, request = start_held_replay(pipelines, pool, edited)
-        restart(cluster, cluster.brokers[0])()
-        request.result()
-    holder.commit()
+        holder, request = start_held_replay(pipelines, pool, edited, code=0)
+        send(pipelines, "asked", [(key, {}) for key in range(22, 40)])
 
-    send(pipelines, "asked", [(key, {}) for key in range(21, 40)])
-    until(lambda: codes(pipelines, "large", "faults"), "the status shows it", lambda found: "unfinished_change" in found)
-    replay_after_failure(pipelines)
+        # A lookup that does not wait writes its nulls meanwhile.
+        time.sleep(2)
+        holder.commit()
+        request.result()
     expect_table(pipelines, "answers", {str(key): {"row": key} for key in range(21, 40)})
 
 
