@@ -132,7 +132,8 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
             output,
         } => {
             confirm.confirm(&format!("discarding the state of pipeline {name}"))?;
-            let (patient, target) = (api.clone().waiting_longer(BACKLOG_WAIT), path(name.as_str(), "/replay"));
+            let patient = api.clone().waiting_longer(BACKLOG_WAIT);
+            let target = path(name.as_str(), "/replay");
             let replaying = patient.send(Method::POST, &target, Payload::Nothing);
             let (_, plan) = api.while_responsive(replaying).await??;
             show::warn(&document(&plan)?);

@@ -1,4 +1,4 @@
-//! One call of a chain: takes each record through the steps, and collects what becomes of it.
+//! One call of a chain: takes each record through the steps, and collects its results and rejections.
 
 use std::collections::BTreeMap;
 
@@ -72,7 +72,8 @@ impl<'a> Run<'a> {
 
     /// Gives each row its event time, and runs the steps before the first module.
     pub(super) fn start(&mut self, chain: &Chain) -> Result<(), ColumnsError> {
-        let (batch, mut headers) = (self.batch, Vec::new());
+        let batch = self.batch;
+        let mut headers = Vec::new();
         for (origin, row) in (0_u32..).zip(batch.rows()) {
             headers.clear();
             headers.extend(row.headers());
@@ -122,7 +123,8 @@ impl<'a> Run<'a> {
     }
 
     fn begin(&mut self, origin: u32) {
-        (self.origin, self.records) = (origin, 1);
+        self.origin = origin;
+        self.records = 1;
     }
 
     /// Notes the type of the next record's key. Returns what the steps see, if that differs.
@@ -181,14 +183,14 @@ impl<'a> Run<'a> {
             self.reject(Some(step), reason);
         }
         let records = self.rows.len().max(self.changes.len());
-        let (what, got, limit) = match self.size_bytes > OUTPUT_BYTES_MAX {
-            true => ("bytes in one call", self.size_bytes, OUTPUT_BYTES_MAX),
-            false => ("rows in one call", records, ROWS_MAX),
-        };
-        match got <= limit {
-            true => Ok(()),
-            false => Err(ColumnsError::TooMany { what, got, limit }),
+        let too_many = |what, got, limit| Err(ColumnsError::TooMany { what, got, limit });
+        if self.size_bytes > OUTPUT_BYTES_MAX {
+            return too_many("bytes in one call", self.size_bytes, OUTPUT_BYTES_MAX);
         }
+        if records > ROWS_MAX {
+            return too_many("rows in one call", records, ROWS_MAX);
+        }
+        Ok(())
     }
 
     /// Fails with the index of a step and its reason. A changed record lives on the stack, so it recurses at most once for each step.
@@ -321,7 +323,8 @@ impl<'a> Run<'a> {
     fn emit(&mut self, output: u32, record: &Record<'_>) {
         let mut headers = Vec::with_capacity(record.headers.len());
         for (name, value) in record.headers {
-            let (name, value) = (lossy(name).into_owned().into(), value.map(|it| self.share(it)));
+            let name = lossy(name).into_owned().into();
+            let value = value.map(|value| self.share(value));
             headers.push(Header { name, value });
         }
         let has_own_time =
@@ -334,7 +337,7 @@ impl<'a> Run<'a> {
             key: self
                 .quoted(record)
                 .or_else(|| record.key.bytes().map(|key| self.share(key))),
-            value: record.value.bytes().map(|it| self.share(it)),
+            value: record.value.bytes().map(|value| self.share(value)),
             headers,
         };
         self.size_bytes += row.size_bytes() + size_of_val(&row.headers[..]);
@@ -399,11 +402,11 @@ impl<'a> Run<'a> {
         topic: &str,
         keeps_partitions: bool,
     ) -> Result<(), ColumnsError> {
-        let (batch, origin) = (self.batch, origin_of(&results[0]));
-        let (row, budget) = (
-            batch.row(origin as usize),
-            Budget::for_bytes(results.iter().map(OutputRow::size_bytes).sum()),
-        );
+        let batch = self.batch;
+        let origin = origin_of(&results[0]);
+        let row = batch.row(origin as usize);
+        let budget = Budget::for_bytes(results.iter().map(OutputRow::size_bytes).sum());
+
         self.begin(origin);
         for result in results {
             if self.is_rejected(result) {
@@ -412,7 +415,7 @@ impl<'a> Run<'a> {
             let headers = result
                 .headers
                 .iter()
-                .map(|it| (it.name.as_bytes(), it.value.as_deref()));
+                .map(|header| (header.name.as_bytes(), header.value.as_deref()));
             let headers: Vec<_> = headers.collect();
             let unquoted = self.unquote(result.key.as_deref());
             // A module may have made any bytes of the key.
@@ -439,7 +442,8 @@ impl<'a> Run<'a> {
     }
 
     pub(super) fn finish(mut self, output: &mut Output) -> Result<Stepped, CallError> {
-        let (mut rejections, rejected) = (Vec::new(), self.rejected);
+        let mut rejections = Vec::new();
+        let rejected = self.rejected;
         if !rejected.is_empty() {
             self.rows.retain(|row| !rejected.contains_key(&origin_of(row)));
             self.changes.retain(|change| !rejected.contains_key(&change.row));
@@ -464,8 +468,11 @@ impl<'a> Run<'a> {
     }
 
     fn note(&mut self, step: u16, fate: Fate) {
-        let (row, step) = (self.origin, Some(step));
-        self.changes.push(CountChange { row, step, fate });
+        self.changes.push(CountChange {
+            row: self.origin,
+            step: Some(step),
+            fate,
+        });
     }
 
     /// A step has made so many records of one.

@@ -231,7 +231,8 @@ impl<'a> Planner<'a> {
 
     /// The output may be the only place that still has the results of deleted records.
     async fn check_rows_come_back(&self, candidate: &Candidate) -> Result<(), Error> {
-        let (name, to) = (&candidate.name, &candidate.record.to);
+        let name = &candidate.name;
+        let to = &candidate.record.to;
         let Some(input) = self.shortened_inputs(candidate).await?.pop() else {
             return Ok(());
         };
@@ -248,7 +249,8 @@ impl<'a> Planner<'a> {
 
     async fn warnings(&self, candidate: &Candidate, action: PlanAction) -> Result<Vec<String>, Error> {
         let mut warnings = Vec::from_iter(self.bypassed_serde(candidate));
-        let (to, is_table) = (&candidate.record.to, candidate.writes_table());
+        let to = &candidate.record.to;
+        let is_table = candidate.writes_table();
         if action == PlanAction::Create && is_table && self.has_records(to).await? {
             warnings.push(format!(
                 "topic {to} already has records, and the table deletes only rows that it has written itself; set `to` to a new topic"

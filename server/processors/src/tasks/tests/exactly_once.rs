@@ -252,7 +252,8 @@ fn a_join_waits_for_a_transaction_that_was_open_when_its_rows_arrived() {
         node.topics(&["p-table"]);
         let operation = r#"{"join":{"type":"stream-table","kind":"inner","with":"p-table","grace_ms":0}}"#;
         (join.module, join.operation) = (None, decode_value(operation.as_bytes()).unwrap());
-        let (mut earlier, mut later) = (producer(&node, "earlier").await, producer(&node, "later").await);
+        let mut earlier = producer(&node, "earlier").await;
+        let mut later = producer(&node, "later").await;
         send(&earlier, "p-table", "2").await;
         row(&node, "p", "1").await;
         deploy(&node, "p", &join).await;

@@ -127,7 +127,8 @@ impl TopicFront {
         let row = prepared.rows.row(origin.row);
         if origin.is_only {
             (letter.key, letter.value) = (row.shared_key(), row.shared_value());
-            (letter.headers, letter.timestamp) = (row.copied_headers(), row.timestamp());
+            letter.headers = row.copied_headers();
+            letter.timestamp = row.timestamp();
         } else {
             letter.source = DeadLetterSource::Result(Some(row.offset()));
         }

@@ -182,11 +182,10 @@ impl StreamRow {
     }
 
     fn decode(mut bytes: Bytes) -> Result<Self, ChangelogError> {
-        let (key, value, mut headers) = (
-            parts::take(&mut bytes)?,
-            parts::take(&mut bytes)?.unwrap_or_default(),
-            Vec::new(),
-        );
+        let key = parts::take(&mut bytes)?;
+        let value = parts::take(&mut bytes)?.unwrap_or_default();
+
+        let mut headers = Vec::new();
         while !bytes.is_empty() {
             let name = plugin::error::lossy(&parts::take(&mut bytes)?.unwrap_or_default()).into_owned();
             headers.push(Header {

@@ -52,7 +52,8 @@ impl<'a> Scan<'a> {
     /// Returns once the position has advanced.
     async fn fetch(&mut self) -> Result<(), Error> {
         let Plugins { client, context, .. } = self.plugins;
-        let (partition, position) = (self.partition, self.unfetched.start);
+        let partition = self.partition;
+        let position = self.unfetched.start;
         let limits = FetchLimits {
             wait: FETCH_WAIT,
             isolation: Isolation::ReadCommitted,

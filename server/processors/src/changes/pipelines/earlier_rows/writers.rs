@@ -71,7 +71,8 @@ impl<'a> Writers<'a> {
         };
 
         producer.and_then(|id| producers.get(&id).copied()).ok_or_else(|| {
-            let (topic, offset) = (&partition.topic, record.offset);
+            let topic = &partition.topic;
+            let offset = record.offset;
             let detail = format!(
                 "the replay must delete the earlier rows of pipeline {pipeline} in {topic}, but cannot tell who wrote offset {offset} \
                  of {partition}: it is not from a table, and its producer has no known transactional id; set `to` to a new topic, or \
