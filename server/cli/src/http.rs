@@ -31,6 +31,8 @@ const ERRORS_SHOWN_MAX: usize = 5;
 /// How often a client that waits for a busy server repeats one request, and its longest pause.
 const BUSY_REPEATS_MAX: u32 = 10;
 const BUSY_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The node ends a request that waits for a backlog when it makes no progress.
+const BACKLOG_WAIT: Duration = Duration::from_secs(24 * 3600);
 const URL_DEFAULT: &str = "http://127.0.0.1:8080";
 
 /// HTTP connection options.
@@ -139,6 +141,7 @@ pub(crate) struct HttpClient {
     timeout: Duration,
     credentials: Credentials,
     waits_while_busy: bool,
+    waits_for_backlog: bool,
 }
 
 impl HttpClient {
@@ -148,6 +151,7 @@ impl HttpClient {
             timeout,
             credentials: Credentials::default(),
             waits_while_busy: false,
+            waits_for_backlog: false,
         }
     }
 
@@ -199,6 +203,14 @@ impl HttpClient {
         }
     }
 
+    /// For requests that take as long as the node needs to read a topic. They end early if it no longer answers.
+    pub(crate) fn waiting_for_backlog(&self) -> Self {
+        HttpClient {
+            waits_for_backlog: true,
+            ..self.clone()
+        }
+    }
+
     /// For a command that makes so many requests that it meets a rate limit.
     pub(crate) fn waiting_while_busy(self) -> Self {
         HttpClient {
@@ -246,7 +258,13 @@ impl HttpClient {
         path: &str,
         payload: Payload,
     ) -> anyhow::Result<(StatusCode, Value)> {
-        let (status, body) = self.send_unparsed(method, path, payload).await?;
+        let (status, body) = if self.waits_for_backlog {
+            let patient = self.clone().waiting_longer(BACKLOG_WAIT);
+            self.while_responsive(patient.send_unparsed(method, path, payload))
+                .await??
+        } else {
+            self.send_unparsed(method, path, payload).await?
+        };
         if body.is_empty() {
             return Ok((status, Value::Null));
         }

@@ -22,8 +22,6 @@ pub(crate) use self::apply::{apply, plan};
 
 /// In addition to `--timeout`, for a request that waits for tasks to end and replaces topics.
 const CHANGE_WAIT: Duration = Duration::from_secs(60);
-/// Likewise, for a request that waits for a backlog or reads a whole output. The node ends it when it makes no progress.
-const BACKLOG_WAIT: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Args, Debug)]
 pub struct PipelineArgs {
@@ -132,10 +130,11 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
             output,
         } => {
             confirm.confirm(&format!("discarding the state of pipeline {name}"))?;
-            let patient = api.clone().waiting_longer(BACKLOG_WAIT);
             let target = path(name.as_str(), "/replay");
-            let replaying = patient.send(Method::POST, &target, Payload::Nothing);
-            let (_, plan) = api.while_responsive(replaying).await??;
+            let (_, plan) = api
+                .waiting_for_backlog()
+                .send(Method::POST, &target, Payload::Nothing)
+                .await?;
             show::warn(&document(&plan)?);
             tell(&format!("{name} is replaying"));
             match output.is_json() {
@@ -164,7 +163,7 @@ async fn switch(api: &HttpClient, name: &PipelineName, route: &str, done: &str) 
 }
 
 async fn close_windows(api: HttpClient, name: &PipelineName) -> anyhow::Result<()> {
-    let api = api.waiting_longer(BACKLOG_WAIT);
+    let api = api.waiting_for_backlog();
     let target = path(name.as_str(), "/close-windows");
     let (_, closed) = api.send(Method::POST, &target, Payload::Nothing).await?;
 

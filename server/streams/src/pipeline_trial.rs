@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use deployment::closing::ClosingRequest;
-use deployment::stage::{Source, Stage, StageSteps, StepCounts};
+use deployment::stage::{Source, StageSteps, StepCounts};
 use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
 use model::{Monotonic, Offset, PartitionIndex, Timestamp, TopicName};
@@ -23,7 +23,7 @@ use plugin::state::{StatePage, StateQuery};
 use crate::changelog::ChangelogRecord;
 use crate::emit::window_headers;
 use crate::store::MemoryStore;
-use crate::task::{DeadLetter, Delivery, Effect, Limits, Plugin, Restoration, Task, TaskOptions};
+use crate::task::{DeadLetter, Delivery, Effect, Limits, Plugin, Restoration, ResultRow, Task, TaskOptions};
 use crate::trial::{HELD_BYTES_MAX, HELD_MAX, TrialError};
 use crate::window::TIME_MS_MAX;
 use topics::Topics;
@@ -451,10 +451,10 @@ impl<'a> PipelineTrial<'a> {
         let run = &self.runs[index];
         let ((name, deployment), emit) = (&self.stages[run.stage], run.task.options().definition.emit());
         let is_repartitioning = deployment.stage.as_ref().is_some_and(|it| it.writes_as.is_some());
-        let writes_truncations = deployment.stage.as_ref().is_some_and(Stage::writes_truncations);
         let (count, size_bytes) = &mut self.written;
         *count += delivery.results.len() + delivery.dead_letters.len() + delivery.late.len();
-        for result in delivery.results {
+        let partitions = self.topics.partition_count(&deployment.output).cast_signed();
+        for result in ResultRow::spread_truncations(delivery.results, deployment, partitions) {
             let topic = deployment.outputs().nth(result.output as usize);
             let topic = topic.expect("outputs are checked when rows are taken");
             let of_window = result.window.zip(emit).map(|(it, emit)| window_headers(it, emit));
@@ -465,12 +465,7 @@ impl<'a> PipelineTrial<'a> {
                 headers: of_window.into_iter().flatten().chain(result.headers).collect(),
             };
             *size_bytes += record.size_bytes();
-            let partitions = self.topics.partition_count(topic);
-            if writes_truncations && result.output == 0 && record.key.is_none() {
-                for partition in (0..partitions.cast_signed()).map(PartitionIndex::new) {
-                    self.topics.append(topic, Some(partition), record.clone())?;
-                }
-            } else if partitions > 0 {
+            if self.topics.partition_count(topic) > 0 {
                 self.topics.append(topic, result.partition, record.clone())?;
             }
             if !is_repartitioning || result.output != 0 {
@@ -482,7 +477,7 @@ impl<'a> PipelineTrial<'a> {
                 headers: vec![header],
                 ..TopicRecord::default()
             };
-            for partition in 0..self.topics.partition_count(&deployment.output).cast_signed() {
+            for partition in 0..partitions {
                 let partition = Some(PartitionIndex::new(partition));
                 self.topics.append(&deployment.output, partition, record.clone())?;
             }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::file::Source;
 use super::plan::Plan;
-use super::{BACKLOG_WAIT, CHANGE_WAIT, path, show};
+use super::{CHANGE_WAIT, path, show};
 use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, OutputArgs};
 use crate::output::{ignore_closed_pipe, joined, print_json, tell};
@@ -103,7 +103,7 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
     }
 
     // The replay of a table reads its whole output.
-    let patient = api.clone().waiting_longer(BACKLOG_WAIT);
+    let patient = api.waiting_for_backlog();
     let mut applied = Vec::new();
     for planned in &plan.file.pipelines {
         let name = &planned.name;
@@ -111,8 +111,7 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
         let pipeline = found.context("the plan names an unknown pipeline")?;
 
         // No state is discarded that the plan has not named, even if somebody has changed the pipeline since.
-        let applying = apply_pipeline(&patient, &source, pipeline, planned.needs_replay, owner);
-        let response = api.while_responsive(applying).await.flatten();
+        let response = apply_pipeline(&patient, &source, pipeline, planned.needs_replay, owner).await;
         let response = response.with_context(|| format!("applying pipeline {name}"))?;
         tell_outcome(&document(&response)?, replay);
         applied.push(response);

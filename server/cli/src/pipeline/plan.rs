@@ -66,10 +66,9 @@ impl Plan {
         }
 
         // To add a table to a pipeline, the node reads its whole output.
-        let patient = api.clone().waiting_longer(super::BACKLOG_WAIT);
+        let patient = api.waiting_for_backlog();
         let asking = patient.send(Method::POST, "/api/v1/pipeline-plan", Payload::Json(json!(request)));
-        let asked = api.while_responsive(asking).await.flatten();
-        let (_, response) = asked.map_err(|error| match error.downcast_ref::<HttpError>() {
+        let (_, response) = asking.await.map_err(|error| match error.downcast_ref::<HttpError>() {
             Some(HttpError::InvalidPipeline { errors, .. }) => {
                 source.refusal(&Vec::from_iter(errors.iter().map(file_error)))
             }

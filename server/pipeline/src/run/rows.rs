@@ -54,13 +54,21 @@ impl Change {
     }
 }
 
+pub(super) fn table_hash(event: &Event) -> u64 {
+    (&Sha256::digest(&event.table)[..]).get_u64()
+}
+
+/// `timestamp` stands in for an event without a time.
+pub(super) fn time_ns(event: &Event, timestamp: Timestamp) -> i64 {
+    event.time_ns.unwrap_or(timestamp.millis().saturating_mul(1_000_000))
+}
+
 impl EventPlace {
-    /// `timestamp` stands in for an event without a time.
     #[must_use]
     pub fn new(event: &Event, timestamp: Timestamp, source: u64, sequence: i64) -> Self {
         EventPlace {
-            table: (&Sha256::digest(&event.table)[..]).get_u64(),
-            time_ns: event.time_ns.unwrap_or(timestamp.millis().saturating_mul(1_000_000)),
+            table: table_hash(event),
+            time_ns: time_ns(event, timestamp),
             source,
             sequence,
         }

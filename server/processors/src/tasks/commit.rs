@@ -12,7 +12,6 @@ use client::{Filled, Outcome, ProduceRecord, Producer, RecordError, RecordSlot};
 use deployment::Deployment;
 use deployment::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use deployment::running::TaskPhase;
-use deployment::stage::Stage;
 use deployment::table::PIPELINE_HEADER;
 use model::causes::describe;
 use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
@@ -263,7 +262,7 @@ impl Job {
     async fn deliver_results(
         &self,
         output: &TopicName,
-        mut results: Vec<ResultRow>,
+        results: Vec<ResultRow>,
         emit: Option<Emit>,
         letters: &mut Vec<ProduceRecord>,
     ) -> Result<(), Halt> {
@@ -272,10 +271,7 @@ impl Job {
         }
         let mut encoder = ResultEncoder::new(&self.deployment, emit);
         let partitions = self.partitions(output).await?;
-        let stage = self.deployment.stage.as_ref();
-        if results[0].output == 0 && stage.is_some_and(Stage::writes_truncations) {
-            results = with_truncations_in_all_partitions(results, partitions);
-        }
+        let mut results = ResultRow::spread_truncations(results, &self.deployment, partitions);
 
         let is_astray = |result: &mut ResultRow| result.partition.is_some_and(|it| it.get() >= partitions);
         for result in results.extract_if(.., is_astray) {
@@ -505,21 +501,6 @@ impl ResultEncoder {
             headers: own_headers(&Vec::from_iter(self.headers(result).cloned())),
         }
     }
-}
-
-fn with_truncations_in_all_partitions(results: Vec<ResultRow>, partitions: i32) -> Vec<ResultRow> {
-    let mut all = Vec::with_capacity(results.len());
-    for result in results {
-        if result.key.is_some() {
-            all.push(result);
-            continue;
-        }
-        all.extend((0..partitions).map(|partition| ResultRow {
-            partition: Some(PartitionIndex::new(partition)),
-            ..result.clone()
-        }));
-    }
-    all
 }
 
 /// A transform passes on records that have no timestamp.

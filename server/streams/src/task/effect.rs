@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use deployment::Deployment;
+use deployment::stage::Stage;
 use deployment::typed_keys::{key_before_join, value_before_join};
 use model::{Offset, PartitionIndex, Timestamp};
 use plugin::{Header, OutputRow, Window};
@@ -124,6 +126,27 @@ pub struct ResultRow {
 }
 
 impl ResultRow {
+    /// Copies each TRUNCATE to all partitions of the first output, because any of them can have rows of its table.
+    #[must_use]
+    pub fn spread_truncations(results: Vec<Self>, writer: &Deployment, partitions: i32) -> Vec<Self> {
+        if !writer.stage.as_ref().is_some_and(Stage::writes_truncations) {
+            return results;
+        }
+
+        let mut all = Vec::with_capacity(results.len());
+        for result in results {
+            if result.output != 0 || result.key.is_some() {
+                all.push(result);
+                continue;
+            }
+            all.extend((0..partitions).map(|partition| ResultRow {
+                partition: Some(PartitionIndex::new(partition)),
+                ..result.clone()
+            }));
+        }
+        all
+    }
+
     /// `timestamp` is for a row that has none of its own.
     #[inline]
     pub(super) fn of(row: OutputRow, timestamp: Timestamp) -> Self {

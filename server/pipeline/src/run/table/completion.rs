@@ -25,7 +25,7 @@ use super::{
     CallSize, DELETED_HEADER, EVENT_HEADER, Failure, ROW_BYTES_MAX, find, go_on_later, header, headers_without,
 };
 use crate::run::Label;
-use crate::run::rows::EventPlace;
+use crate::run::rows::{EventPlace, table_hash, time_ns};
 
 const ROWS: &str = "rows";
 const TRUNCATIONS: &str = "truncations";
@@ -234,11 +234,10 @@ impl Call<'_> {
 
 impl EventHeader {
     pub(in crate::run) fn of(event: &Event, timestamp: Timestamp) -> Self {
-        let EventPlace { table, time_ns, .. } = EventPlace::new(event, timestamp, 0, 0);
         EventHeader {
             is_incomplete: matches!(&event.change, debezium::Change::Row(row) if row.is_incomplete),
-            table,
-            time_ns,
+            table: table_hash(event),
+            time_ns: time_ns(event, timestamp),
         }
     }
 
