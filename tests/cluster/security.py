@@ -314,6 +314,15 @@ def the_data_of_a_stage_needs_read_on_each_topic_that_reaches_it(cluster, _admin
         secured.run(f"acl allow team {right}")
         expect_quoted(private)
 
+    # The state keeps what a removed lookup has added, through further edits too.
+    edited = STAGED_PIPELINE.replace("lookup: { topic: rates, key: key, as: rate }", "filter: key != '0'")
+    secured.run(f"acl remove team {reads[2]}")
+    for text in (edited, edited.replace("> 0", "> 1")):
+        equal(200, api.request("PUT", "pipelines/team", text, {"content-type": "application/yaml"})[0], "the status of the edit")
+        until_equal(403, lambda: api.status("GET", private[0]), "the status of the state after an edit")
+    equal(200, api.status("POST", "pipelines/team/replay"), "the status of the replay")
+    until_equal(200, lambda: api.status("GET", private[0]), "the status of the state after a replay")
+
 
 @scenario
 def a_streaming_write_ends_with_its_password(cluster, _admin):

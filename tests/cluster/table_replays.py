@@ -29,6 +29,8 @@ pipelines:
   large: { from: orders, steps: [{ table: {} }, { join: { topic: limits, as: limit } }], to: large }
 """
 AMOUNTS = {number: number for number in range(1, 41)}
+SILENCE_SECONDS_MAX = 20
+AWAITED_TRANSACTION_SECONDS_MAX = 90
 
 
 def file(least, partitions=3, has_table=True, more=""):
@@ -89,7 +91,13 @@ def rows_are_deleted_in_their_own_partitions_and_from_a_table_downstream(cluster
     for name in ("large", "copy"):
         expect_table(pipelines, name, rows_above(10))
         equal([], codes(pipelines, name, "faults"), f"the faults of {name}")
-    assert "repeated_output" not in codes(pipelines, "large", "warnings")
+        assert not {"repeated_input", "repeated_output"} & set(codes(pipelines, name, "warnings")), pipelines.status(name)
+
+    # A reader without a table gets both runs.
+    for name, topic in (("events", "large"), ("copied-events", "copy")):
+        pipelines.api("PUT", f"pipelines/{name}", {"from": topic, "steps": [], "to": name})
+    equal(["repeated_input"], codes(pipelines, "events", "faults"), "the faults of a reader of events")
+    equal([], codes(pipelines, "copied-events", "faults"), "the faults of a reader of the second table")
 
     # Most keys belong into another partition now.
     pipelines.apply(file(20, partitions=5))
@@ -185,6 +193,7 @@ def a_replay_stops_if_the_output_refuses_its_tombstones(cluster, _admin):
     # A tombstone has the time of its row.
     pipelines.command("topic", "alter", "large", "--set", "message.timestamp.before.max.ms=86400000")
     contains(pipelines.command("pipeline", "replay", "large", "--yes", code=1), "cannot delete the earlier rows in large", "is stopped")
+    equal(["unfinished_change"], codes(pipelines, "large", "faults"), "the faults")
 
     pipelines.command("topic", "alter", "large", "--set", f"message.timestamp.before.max.ms={2**62}")
     replay(pipelines)
@@ -221,6 +230,58 @@ def interrupted(pipelines, interrupt):
 
 
 @scenario
+def other_changes_go_on_while_a_replay_waits_and_its_status_says_why(cluster, _admin):
+    pipelines = on_nodes(cluster, 3)
+    edited, expected = add_table(pipelines)
+    other = cluster.brokers[1]
+    elsewhere = Pipelines(cluster.directory, other.bootstrap, lambda: other)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        holder, request = start_held_replay(pipelines, pool, edited, code=0)
+        for name, through in (("here", pipelines), ("there", elsewhere)):
+            through.api("PUT", f"pipelines/{name}", {"from": "orders", "steps": [], "to": name})
+
+        # Only a renewal keeps the status right for so long.
+        time.sleep(SILENCE_SECONDS_MAX)
+        until_equal(["unfinished_change", "open_transaction"], lambda: codes(elsewhere, "large", "warnings"), "the warnings")
+        until_equal("paused", lambda: elsewhere.status("large")["state"], "the state")
+        equal([], codes(elsewhere, "large", "faults"), "the faults")
+        assert "Pipeline large" not in json.dumps(elsewhere.api("GET", "cluster/health"))
+        contains(elsewhere.command("pipeline", "resume", "large", code=1), "is starting its table over")
+
+        holder.commit()
+        request.result()
+    expect_table(pipelines, "large", expected | {"held": 1})
+    equal(2, pipelines.status("large")["version"], "the version")
+
+
+@scenario
+def a_later_change_ends_a_replay_that_waits(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    edited, _ = add_table(pipelines)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        holder, request = start_held_replay(pipelines, pool, edited)
+        pipelines.api("DELETE", "pipelines/large")
+        pipelines.apply(file(0, has_table=False))
+        holder.commit()
+        contains(request.result(), "another request has changed pipeline large")
+    expect_table(pipelines, "large", rows_above(0) | {"40": 40, "other": 1, "held": 1})
+
+
+@extended_scenario
+def a_lasting_transaction_refuses_a_replay_before_the_pipeline_stops(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    fill(pipelines, file(0))
+    holder = Writer(pipelines.bootstrap, "holder")
+    holder.begin([Record("large", 2, "held", 1)])
+    time.sleep(AWAITED_TRANSACTION_SECONDS_MAX + 1)
+
+    contains(pipelines.command("pipeline", "replay", "large", "--yes", code=1), "must read large-2", "nothing was changed")
+    equal("running", pipelines.status("large")["state"], "the state")
+
+
+@scenario
 def a_repeat_finishes_a_replay_that_a_kill_has_interrupted(cluster, _admin):
     pipelines = on_nodes(cluster, 1)
     interrupted(pipelines, restart(cluster, cluster.brokers[0]))
@@ -240,11 +301,12 @@ def a_lookup_waits_while_a_replay_deletes_the_rows_of_its_table(cluster, _admin)
         holder, request = start_held_replay(pipelines, pool, edited, code=0)
         send(pipelines, "asked", [(key, {}) for key in range(22, 40)])
 
-        # A lookup that does not wait writes its nulls meanwhile.
-        time.sleep(2)
+        until_equal(["waits_for_upstream"], lambda: codes(pipelines, "answers", "warnings"), "the warnings of the lookup")
+        contains(pipelines.status("answers")["warnings"][0]["detail"], "the replay of pipeline large")
         holder.commit()
         request.result()
     expect_table(pipelines, "answers", {str(key): {"row": key} for key in range(21, 40)})
+    until_equal([], lambda: codes(pipelines, "answers", "warnings"), "the warnings of the lookup")
 
 
 @java_scenario

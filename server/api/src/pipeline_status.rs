@@ -39,7 +39,8 @@ pub struct PipelineSummary {
     pub steps: usize,
 }
 
-/// The status of a pipeline. Its `state` is the worst of its processors', and `failed` while a change is unfinished.
+/// The status of a pipeline. Its `state` is the worst of its processors', and `failed` while a change is unfinished. It is
+/// `paused` while a replay deletes the earlier rows of its table.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct PipelineStatus {
     pub name: String,

@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::TopicName;
+use model::{Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::closing::ClosingRequest;
@@ -93,6 +93,12 @@ pub struct StoredPipeline {
     /// While this is set, the stages are paused or absent, and their state counts as lost.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub unfinished: Option<Intent>,
+    /// The replay of a table can take minutes. Its node keeps this time ahead of the clock, which shows that it is still at work.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub at_work_until_ms: Option<i64>,
+    /// The topics of lookups that an edit has removed. The state and the logs may still hold their data, until a replay.
+    #[serde(with = "texts", skip_serializing_if = "Vec::is_empty", default)]
+    pub former_lookups: Vec<TopicName>,
     /// The latest request to close the windows. An edit, a replay or a pause withdraws it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub closing: Option<ClosingRequest>,
@@ -103,6 +109,12 @@ impl StoredPipeline {
     #[must_use]
     pub fn has_table(&self) -> bool {
         self.steps.iter().any(|step| step.kind == "table")
+    }
+
+    /// Whether a node is carrying out the unfinished change.
+    #[must_use]
+    pub fn is_at_work(&self, now: Timestamp) -> bool {
+        self.at_work_until_ms.is_some_and(|until_ms| now.millis() < until_ms)
     }
 
     /// The topics of the file's `from`.

@@ -134,8 +134,8 @@ impl PipelineStatus {
     /// The worst first.
     #[must_use]
     pub fn faults(&self, now: Timestamp) -> Vec<Finding<'_>> {
-        if let Some(intent) = self.record.unfinished {
-            return vec![(None, intent.fault(&self.name))];
+        if let Some(fault) = self.record.unfinished_change(&self.name, now) {
+            return Vec::from_iter((!self.record.is_at_work(now)).then_some((None, fault)));
         }
         let mut faults = self.findings(|processor| processor.faults(now));
         faults.sort_by_key(|(_, fault)| fault.impact);
@@ -144,6 +144,10 @@ impl PipelineStatus {
 
     #[must_use]
     pub fn warnings(&self, now: Timestamp) -> Vec<Finding<'_>> {
+        if let Some(warning) = self.record.unfinished_change(&self.name, now) {
+            return Vec::from_iter(self.record.is_at_work(now).then_some((None, warning)));
+        }
+
         let mut warnings = self.findings(|processor| processor.warnings(now));
         // A stage behind the first cannot tell that the timestamps which it gets come from a field.
         let mut stages = self.stages.iter().filter_map(StageStatus::stage);
@@ -384,10 +388,28 @@ impl StageStatus {
     }
 }
 
-impl Intent {
-    /// No node can tell whether another one is still at work, so a change in progress is a fault too.
+impl StoredPipeline {
+    /// Describes its unfinished change. That is a fault unless a node [is at work](StoredPipeline::is_at_work) on it.
     #[must_use]
-    pub fn fault(self, name: &PipelineName) -> Fault {
+    pub fn unfinished_change(&self, name: &PipelineName, now: Timestamp) -> Option<Fault> {
+        let intent = self.unfinished?;
+        if !self.is_at_work(now) {
+            return Some(intent.fault(name));
+        }
+
+        Some(Fault::of_processor(
+            FaultCode::UnfinishedChange,
+            Impact::Delayed,
+            "is starting its table over",
+            format!("Its replay first deletes the earlier rows in {}.", self.to),
+            "It continues by itself when they are deleted.",
+        ))
+    }
+}
+
+impl Intent {
+    /// Only the replay of a table tells that it is still at work. Other changes are brief, and are a fault while in progress.
+    fn fault(self, name: &PipelineName) -> Fault {
         let (what, remedy) = match self {
             Intent::Create => ("creation", "apply its file again".to_owned()),
             Intent::Replay => (

@@ -32,9 +32,6 @@ pub struct OutputHistory {
     /// The latest of the earlier runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_run: Option<Run>,
-    /// The last processor that started over here is part of a table, whose replay has deleted its earlier rows.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_deleted_rows: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +87,9 @@ pub struct Repeats {
     /// The processors that started after the earlier records.
     #[serde(with = "texts")]
     pub unaffected: Vec<ProcessorName>,
+    /// The topic is the output of a table, whose replay has deleted the earlier rows. Its current rows are right.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub are_deleted_rows: bool,
 }
 
 /// The offsets of a topic, by partition, when a processor starts without a state.
@@ -109,6 +109,8 @@ pub struct Change<'a> {
     pub has_results: bool,
     /// Whether it is a rekey whose output gives each copy the time of its append.
     pub loses_times: bool,
+    /// Whether it writes a table, and its replay has deleted the earlier rows in its output.
+    pub has_deleted_rows: bool,
     /// Present if the processor starts without a state. A topic whose offsets are unknown is missing, and counts as filled.
     pub fresh_start: Option<BTreeMap<TopicName, TopicOffsets>>,
 }
@@ -117,8 +119,9 @@ pub type Histories = BTreeMap<TopicName, OutputHistory>;
 
 impl OutputHistory {
     #[must_use]
-    pub fn repeats_for(&self, processor: &ProcessorName) -> Option<&Repeats> {
-        self.repeats.as_ref().filter(|it| !it.unaffected.contains(processor))
+    pub fn repeats_for(&self, name: &ProcessorName, processor: &Deployment) -> Option<&Repeats> {
+        let repeats = self.repeats.as_ref()?;
+        (!repeats.unaffected.contains(name) && repeats.concerns(processor)).then_some(repeats)
     }
 }
 
@@ -173,7 +176,7 @@ impl Change<'_> {
             histories.entry(next.output.clone()).or_default().mixture = Some(mixture);
         }
         let inherited = next.inputs().find_map(|input| {
-            let repeats = histories.get(input)?.repeats_for(self.name)?;
+            let repeats = histories.get(input)?.repeats_for(self.name, next)?;
             Some(downstream(repeats, input, next))
         });
         let outputs = next.written_topics().map(|(_, topic)| topic.clone());
@@ -249,11 +252,17 @@ impl Change<'_> {
             is_certain: has_earlier_run && !is_new_source && next.from == From::Earliest && offsets.is_some(),
             ends: offsets.map(|it| it.ends.clone()),
             unaffected: Vec::from_iter(is_empty.then(|| self.name.clone())),
+            are_deleted_rows: self.has_deleted_rows && *topic == next.output,
         })
     }
 }
 
 impl Repeats {
+    /// A table that reads a replayed table deletes its rows too, and then has the right ones.
+    fn concerns(&self, reader: &Deployment) -> bool {
+        !(self.are_deleted_rows && reader.stage.as_ref().is_some_and(Stage::begins_table_before_state))
+    }
+
     /// Whether they certainly make the results of a processor that reads `input` wrong. A table that reads the same changes twice
     /// ends with the same values.
     pub(crate) fn harms(&self, input: &TopicName, reader: &Deployment) -> bool {
@@ -277,6 +286,7 @@ fn downstream(repeats: &Repeats, input: &TopicName, reader: &Deployment) -> Repe
         is_certain: repeats.harms(input, reader),
         ends: None,
         unaffected: Vec::new(),
+        are_deleted_rows: false,
         ..repeats.clone()
     }
 }
@@ -288,7 +298,10 @@ fn spread(first: TopicName, repeats: Repeats, histories: &mut Histories, process
         let readers = processors
             .iter()
             .filter(|it| it.deployment.inputs().any(|input| *input == topic));
-        for reader in readers.map(|it| &it.deployment) {
+        for reader in readers
+            .map(|it| &it.deployment)
+            .filter(|reader| repeats.concerns(reader))
+        {
             let next = downstream(&repeats, &topic, reader);
             // A topic is visited again if a second path brings a certain finding.
             let outputs = reader.written_topics().map(|(_, output)| output);

@@ -518,6 +518,9 @@ pub struct StageProgress {
     pub is_held: bool,
     /// The task reads nothing until other processors have filled the table of a lookup.
     pub awaits_table: bool,
+    /// The pipeline whose replay it waits for, if that is the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaits_replay_of: Option<String>,
     /// No result that the task holds back has an earlier timestamp. `None` if it holds none.
     pub owed_time_ms: Option<i64>,
     /// The stream time that the task will move to once the processors upstream have caught up, or its writers prove to be silent.

@@ -17,7 +17,7 @@ use deployment::tally::RecordCounts;
 use gateway::Gateway;
 use gateway::problem::Problem;
 use gateway::routes::parameters::{Caller, NamedProcessor};
-use model::{Fault, FaultCode, Impact, Offset};
+use model::{Fault, FaultCode, Impact, Offset, TopicName, TopicPartition};
 use monitor::transaction_documents::open_transaction;
 use tokio::time::timeout;
 
@@ -142,17 +142,7 @@ pub(super) async fn awaited_transaction(
     for status in status.upstream.iter().chain([status]) {
         let deployment = &status.deployed.deployment;
         for topic in deployment.lookup_topics() {
-            let described = timeout(
-                TRANSACTION_LOOKUP_WAIT_MAX,
-                gateway.client.describe_topic(context, topic),
-            );
-            let table = described
-                .await
-                .ok()?
-                .ok()
-                .into_iter()
-                .flat_map(|table| partitions_of(&table));
-            positions.extend(table.map(|partition| (partition, Offset::new(i64::MAX))));
+            positions.extend(whole_topic(gateway, context, topic).await?);
         }
         // The transactions in a repartition topic are the pipeline's own.
         if deployment.stage.as_ref().is_some_and(Stage::is_repartitioned) {
@@ -169,6 +159,31 @@ pub(super) async fn awaited_transaction(
             }
         }
     }
+    transaction_before(gateway, context, positions).await
+}
+
+/// Like [`awaited_transaction`], for a reader that must get to the end of a topic.
+pub(super) async fn transaction_in(gateway: &Gateway, context: &CallContext, topic: &TopicName) -> Option<Fault> {
+    transaction_before(gateway, context, whole_topic(gateway, context, topic).await?).await
+}
+
+/// A position beyond the end of each partition. `None` if the lookup takes too long.
+async fn whole_topic(
+    gateway: &Gateway,
+    context: &CallContext,
+    topic: &TopicName,
+) -> Option<BTreeMap<TopicPartition, Offset>> {
+    let describing = gateway.client.describe_topic(context, topic);
+    let described = timeout(TRANSACTION_LOOKUP_WAIT_MAX, describing).await.ok()?;
+    let partitions = described.iter().flat_map(partitions_of);
+    Some(partitions.map(|partition| (partition, Offset::new(i64::MAX))).collect())
+}
+
+async fn transaction_before(
+    gateway: &Gateway,
+    context: &CallContext,
+    positions: BTreeMap<TopicPartition, Offset>,
+) -> Option<Fault> {
     let partitions = positions.keys().cloned().collect();
     let lookup = gateway.client.open_transactions(context, &partitions);
     let open = timeout(TRANSACTION_LOOKUP_WAIT_MAX, lookup).await.ok()?;

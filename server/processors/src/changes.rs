@@ -44,6 +44,7 @@ use log::{Entry, InternalTopic};
 pub(crate) use bindings::check_takes_validator;
 pub use deploying::Omitted;
 pub(crate) use deploying::check_parameters;
+pub(crate) use pipelines::TABLE_REPLAYS_MAX;
 pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, TopicChange};
 pub use reprocessing::ShadowChanges;
 pub use shadow::Shadow;
@@ -66,6 +67,9 @@ pub enum Stored {
 
 /// A processor's next deployment, or `None` to delete it.
 type ProcessorChange = (ProcessorName, Option<Deployment>);
+
+/// While a detached change holds this, the next one does not start.
+type DetachedSlot = OwnedMutexGuard<()>;
 
 /// One change to modules or deployments. The node makes it, because the caller needs no rights on the internal topics. Dropping it
 /// ends its turn.
@@ -281,13 +285,22 @@ impl Plugins {
         &self,
         change: impl Future<Output = Result<T, Error>> + Send + 'static,
     ) -> Result<T, Error> {
-        // Waiting here ends when the client goes away, which bounds the number of tasks.
-        let turn = self.detached.clone().lock_owned().await;
-        let work = tokio::spawn(async move {
-            let _turn = turn;
+        self.detach_with(|slot| async move {
+            let _slot = slot;
             change.await
-        });
-        work.await?
+        })
+        .await
+    }
+
+    /// Like [`Plugins::detach`], for a change that can drop its slot early. It must then bound its own number.
+    async fn detach_with<T, F>(&self, change: impl FnOnce(DetachedSlot) -> F) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Error>> + Send + 'static,
+    {
+        // Waiting here ends when the client goes away, which bounds the number of tasks.
+        let slot = self.detached.clone().lock_owned().await;
+        tokio::spawn(change(slot)).await?
     }
 }
 

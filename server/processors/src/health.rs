@@ -47,9 +47,11 @@ impl Plugins {
             }));
         }
         let reports_pipelines = live.first() == Some(&id) || self.placement.is_worker();
-        let pipelines = self.pipelines().into_iter().filter(|_| reports_pipelines);
+        let now = client::clock::now();
+        let pipelines = self.pipelines().into_iter();
+        let pipelines = pipelines.filter(|pipeline| reports_pipelines && !pipeline.record.is_at_work(now));
         found.extend(pipelines.filter_map(|pipeline| {
-            let fault = pipeline.record.unfinished?.fault(&pipeline.name);
+            let fault = pipeline.record.unfinished_change(&pipeline.name, now)?;
             let detail = format!("Pipeline {} {}. {}", pipeline.name, fault.condition, fault.detail);
 
             Some(Fault::of_cluster(FaultCode::ProcessorFault, detail, fault.remedy).caused_by(&[id]))

@@ -41,8 +41,11 @@ impl Plugins {
     }
 
     /// The topics whose data a processor can hold: its inputs and lookup tables, and those of all stages before it in its pipeline.
+    /// That includes the tables of lookups that the pipeline no longer has.
     pub fn topics_reaching(&self, name: &ProcessorName) -> BTreeSet<TopicName> {
-        let mut topics = BTreeSet::new();
+        let pipeline = PipelineName::before_dot(name.as_str()).and_then(|name| self.pipeline(&name));
+        let former_lookups = pipeline.iter().flat_map(|pipeline| &pipeline.record.former_lookups);
+        let mut topics = BTreeSet::from_iter(former_lookups.cloned());
         let mut seen = BTreeSet::new();
         let mut waiting = vec![name.clone()];
 

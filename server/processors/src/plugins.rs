@@ -46,6 +46,8 @@ pub struct Plugins {
     /// This node makes one change at a time, and has one task for a change that outlives its request.
     pub(crate) changes: Arc<Mutex<()>>,
     pub(crate) detached: Arc<Mutex<()>>,
+    /// The replay of a table holds a permit, because it runs beside other changes.
+    pub(crate) table_replays: tokio::sync::Semaphore,
     /// The turns of an apply before its change. There are two, so that a pipeline without scripts waits for no interpreter.
     pub(crate) parsing: Arc<Mutex<()>>,
     pub(crate) loading_scripts: Arc<Mutex<()>>,

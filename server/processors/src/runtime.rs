@@ -111,6 +111,7 @@ impl Runtime {
             host,
             changes: Arc::default(),
             detached: Arc::default(),
+            table_replays: tokio::sync::Semaphore::new(crate::changes::TABLE_REPLAYS_MAX),
             parsing: Arc::default(),
             loading_scripts: Arc::default(),
             recent_lookup: Default::default(),

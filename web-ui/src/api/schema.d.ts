@@ -3974,7 +3974,10 @@ export interface components {
             restoring_tasks: number;
             state: components["schemas"]["ProcessorState"];
         };
-        /** @description The status of a pipeline. Its `state` is the worst of its processors', and `failed` while a change is unfinished. */
+        /**
+         * @description The status of a pipeline. Its `state` is the worst of its processors', and `failed` while a change is unfinished. It is
+         *     `paused` while a replay deletes the earlier rows of its table.
+         */
         PipelineStatus: {
             /** @description The reasons why results are missing or wrong. */
             faults: components["schemas"]["PipelineFault"][];

@@ -34,7 +34,7 @@ export function PipelinePage() {
   });
   const isStopped = status?.state === "paused" || status?.state === "failed";
   // The fault says how to finish the change.
-  const isUnfinished = status?.faults.some(({ code }) => code === "unfinished_change") ?? false;
+  const isUnfinished = [...(status?.faults ?? []), ...(status?.warnings ?? [])].some(({ code }) => code === "unfinished_change");
   return (
     <CloseWindowsScope>
       <PageHead

@@ -23,10 +23,10 @@ impl ProcessorStatus {
     }
 
     pub(super) fn repeated_output(&self) -> Option<Fault> {
-        let is_own =
-            |(topic, it): &(&TopicName, &Repeats)| it.origin == **topic && self.deployed.deployment.writes_to(topic);
-        let histories = self.histories.iter().filter(|(_, history)| !history.has_deleted_rows);
-        let (topic, repeats) = self.repeats_in(histories).find(is_own)?;
+        let is_own = |(topic, it): &(&TopicName, &Repeats)| {
+            it.origin == **topic && !it.are_deleted_rows && self.deployed.deployment.writes_to(topic)
+        };
+        let (topic, repeats) = self.repeats_in(self.histories.iter()).find(is_own)?;
         let detail = format!(
             "{} Consumers get both. A new result does not replace an earlier one with another key or window.",
             cause(repeats)
@@ -129,7 +129,8 @@ impl ProcessorStatus {
         &'a self,
         histories: impl Iterator<Item = &'a (TopicName, OutputHistory)>,
     ) -> impl Iterator<Item = (&'a TopicName, &'a Repeats)> {
-        histories.filter_map(|(topic, it)| Some((topic, it.repeats_for(&self.deployed.name)?)))
+        histories
+            .filter_map(|(topic, it)| Some((topic, it.repeats_for(&self.deployed.name, &self.deployed.deployment)?)))
     }
 }
 

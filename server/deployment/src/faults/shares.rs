@@ -72,7 +72,12 @@ impl ProcessorStatus {
                 "If that is not done yet: {} This fault ends with a replay, or 24 hours after those records.",
                 remedies.join(" ")
             );
-            let condition = "has earlier results that are still wrong";
+            // The next version of a row corrects its result.
+            let condition = if self.writes_rows() {
+                "has earlier results that may still be wrong"
+            } else {
+                "has earlier results that are still wrong"
+            };
             faults.push(incomplete(
                 FaultCode::UncorrectedResults,
                 condition,

@@ -71,6 +71,10 @@ impl ProcessorStatus {
         Some(lacking_ms.min()?.max(self.operation().idle_after_ms?))
     }
 
+    pub(super) fn writes_rows(&self) -> bool {
+        self.deployed.deployment.stage.as_ref().is_some_and(Stage::writes_rows)
+    }
+
     pub(super) fn adapted_to_pipeline(&self, fault: Fault) -> Fault {
         let pipeline = self.deployed.deployment.pipeline();
         if let Some(pipeline) = pipeline.filter(|_| fault.code == FaultCode::OverdueResults) {
@@ -82,6 +86,16 @@ impl ProcessorStatus {
             };
             let remedy =
                 format!("If the input is complete, run `millstream pipeline close-windows {pipeline}`. {otherwise}");
+            return Fault { remedy, ..fault };
+        }
+
+        let is_rejection = [FaultCode::RejectedRecords, FaultCode::RejectedResults].contains(&fault.code);
+        if let Some(pipeline) = pipeline.filter(|_| is_rejection && self.writes_rows()) {
+            let remedy = format!(
+                "A rejected row is missing from the results until its next change. Correct it at its source. Or correct the step \
+                 that the dead letters name, apply the file, and run `millstream pipeline replay {pipeline}`. The count includes \
+                 rows that have been corrected since."
+            );
             return Fault { remedy, ..fault };
         }
 
@@ -138,7 +152,7 @@ fn remedy(code: FaultCode, pipeline: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!(
-        "{action} Then apply the file. `millstream pipeline replay {pipeline}` computes all earlier results again, \
-         and appends them to the output."
+        "{action} Then apply the file. `millstream pipeline replay {pipeline}` computes all earlier results again. \
+         It appends them to the output, or replaces the rows of a table."
     ))
 }

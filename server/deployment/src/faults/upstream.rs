@@ -40,6 +40,24 @@ impl ProcessorStatus {
 
     /// Its time stands still while a task upstream does, so that the records of that task are not late.
     pub(super) fn halted_upstream(&self) -> Option<Fault> {
+        self.awaited_replay().or_else(|| self.halted_task())
+    }
+
+    fn awaited_replay(&self) -> Option<Fault> {
+        let mut running = self.tasks.iter().filter(|task| task.phase == TaskPhase::Running);
+        let name = running.find_map(|task| task.stage.as_ref()?.awaits_replay_of.as_ref())?;
+        let detail =
+            format!("Records wait for the table of a lookup until the replay of pipeline {name} has filled it again.");
+        let remedy = format!("It continues by itself, unless the status of {name} shows that the replay has failed.");
+        Some(incomplete(
+            FaultCode::WaitsForUpstream,
+            "waits for a replay upstream",
+            detail,
+            &remedy,
+        ))
+    }
+
+    fn halted_task(&self) -> Option<Fault> {
         let (deployed, partition, state) = self.upstream.iter().find_map(|source| {
             source.tasks.iter().find_map(|task| {
                 let state = match task.phase {

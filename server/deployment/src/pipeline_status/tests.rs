@@ -114,6 +114,8 @@ fn status() -> PipelineStatus {
         paused: false,
         topics: vec![topic("p.count.repartition")],
         unfinished: None,
+        at_work_until_ms: None,
+        former_lookups: Vec::new(),
         closing: None,
     };
     PipelineStatus {
@@ -295,6 +297,18 @@ fn an_unfinished_change_is_stored_and_is_the_only_fault() {
     let codes = Vec::from_iter(status.faults(NOW).into_iter().map(|(_, fault)| fault.code.name()));
     assert_eq!((codes, status.lag()), (vec!["unfinished_change"], None));
     assert!(status.steps().iter().all(|step| step.processor.is_none()));
+}
+
+#[test]
+fn a_replay_is_a_warning_until_its_node_falls_silent() {
+    let mut status = status();
+    let record = Arc::make_mut(&mut status.record);
+    record.unfinished = Some(Intent::Replay);
+    record.at_work_until_ms = Some(NOW.millis() + 1);
+    let counts = |now| (status.faults(now).len(), status.warnings(now).len());
+
+    assert_eq!(counts(NOW), (0, 1));
+    assert_eq!(counts(Timestamp::from_millis(NOW.millis() + 1)), (1, 0));
 }
 
 #[test]

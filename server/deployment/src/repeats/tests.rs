@@ -52,6 +52,7 @@ impl Cluster {
         Change {
             has_results: true,
             loses_times: false,
+            has_deleted_rows: false,
             name,
             next,
             fresh_start,
@@ -79,7 +80,7 @@ impl Cluster {
     fn readers(&self) -> String {
         let readers = self.deployed.iter().filter_map(|it| {
             let mut inputs = it.deployment.inputs();
-            let repeats = inputs.find_map(|input| self.histories.get(input)?.repeats_for(&it.name))?;
+            let repeats = inputs.find_map(|input| self.histories.get(input)?.repeats_for(&it.name, &it.deployment))?;
             Some(format!("{}{}", it.name, if repeats.is_certain { "" } else { "?" }))
         });
         Vec::from_iter(readers).join(" ")

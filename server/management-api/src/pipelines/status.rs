@@ -16,7 +16,7 @@ use gateway::routes::parameters::Caller;
 use security::Operation::Describe;
 
 use super::{NamedPipeline, PipelinePath};
-use crate::processor_status::awaited_transaction;
+use crate::processor_status::{awaited_transaction, transaction_in};
 
 pub(super) fn show_summary(status: &pipeline_status::PipelineStatus) -> PipelineSummary {
     let record = &status.record;
@@ -93,9 +93,17 @@ fn state_of(stage: &StageStatus) -> ProcessorState {
 
 fn worst_state(status: &pipeline_status::PipelineStatus) -> ProcessorState {
     use ProcessorState::{BackingOff, Failed, Paused, Rejecting, Running};
+    if status.record.unfinished.is_some() {
+        return if status.record.is_at_work(now()) {
+            Paused
+        } else {
+            Failed
+        };
+    }
+
     let has = |state: &ProcessorState| status.stages.iter().any(|stage| state_of(stage) == *state);
     let worst = [Failed, Paused, Rejecting, BackingOff, Running].into_iter().find(has);
-    worst.filter(|_| status.record.unfinished.is_none()).unwrap_or(Failed)
+    worst.unwrap_or(Failed)
 }
 
 /// List pipelines
@@ -143,6 +151,10 @@ pub(crate) async fn status(
     }
     let record = &found.record;
     let now = now();
+    if record.is_at_work(now) {
+        let warning = transaction_in(&gateway, &context, &record.to).await;
+        transactions = Vec::from_iter(warning.map(|warning| show_fault((None, warning))));
+    }
     let warnings = found.warnings(now).into_iter().map(show_fault);
     Ok(Json(PipelineStatus {
         name: name.to_string(),

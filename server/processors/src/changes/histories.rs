@@ -86,16 +86,12 @@ impl Writer<'_> {
         Change {
             has_results,
             loses_times,
+            has_deleted_rows: is_fresh && next.is_some_and(Deployment::writes_table) && self.is_in_replay(name),
             name,
             next,
             fresh_start,
         }
         .apply(&mut after, deployed);
-        if let Some(next) = next.filter(|_| is_fresh)
-            && let Some(history) = after.get_mut(&next.output)
-        {
-            history.has_deleted_rows = next.writes_table() && self.is_in_replay(name);
-        }
         after.retain(|topic, history| before.get(topic) != Some(history));
         for (topic, history) in after {
             if let Some(topic_id) = topics::find(self, &topic).await?.map(|it| it.id) {

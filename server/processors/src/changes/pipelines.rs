@@ -11,7 +11,7 @@
 //! 5. store the stages, and clear the intent      x        x
 //! ```
 //! No stage runs between the first and the last step, and each step can be repeated. After a crash, the next change finds the
-//! intent and starts over.
+//! intent and starts over. Step 2 can take minutes, so [other changes go on](table_replay) meanwhile.
 
 mod candidate;
 mod closing;
@@ -19,7 +19,9 @@ mod earlier_rows;
 mod file_plan;
 mod plan;
 mod plugin_plan;
+mod request;
 mod schema_plan;
+mod table_replay;
 mod topic_plan;
 
 use std::collections::BTreeMap;
@@ -40,17 +42,18 @@ use tracing::warn;
 
 use self::candidate::{Candidate, Prepared};
 use self::plan::{Change, Planner};
+use self::request::{Replay, Request};
 use super::deploying::check_transactions;
 use super::start::{await_start, first_offsets};
 use super::{ProcessorChange, Writer, topics};
 use crate::dead_letters::dismiss_inherited;
 use crate::error::{Error, Refusal};
-use crate::owner;
 use crate::plugins::Plugins;
 use crate::scripts::{NewScript, Scripts};
 
 pub use self::file_plan::{FilePlan, PipelineFile, TopicChange};
 pub use self::plan::{Plan, PlanAction};
+pub(crate) use self::table_replay::TABLE_REPLAYS_MAX;
 
 /// How long a request waits for the tasks of an earlier version to end.
 const REPLACEMENT_WAIT_MAX: Duration = Duration::from_secs(15);
@@ -73,7 +76,7 @@ impl Plugins {
     pub async fn plan_pipeline(self: &Arc<Self>, caller: &CallContext, text: PipelineText) -> Result<Plan, Error> {
         let prepared = Prepared::parse(self, text).await?.with_scripts(self, caller).await?;
         let candidate = Candidate::compile(self, caller, prepared).await?;
-        Ok(Planner::new(self, caller).plan(candidate, false).await?.plan)
+        Planner::new(self, caller).preview(candidate).await
     }
 
     /// Returns once no task runs an earlier version. The state is discarded only if it cannot be kept, and `may_replay` is set.
@@ -84,25 +87,18 @@ impl Plugins {
         may_replay: bool,
     ) -> Result<Plan, Error> {
         let name = text.name.clone();
-        let prepared = Prepared::parse(self, text).await?.with_scripts(self, &caller).await?;
+        let prepared = Prepared::parse(self, text.clone()).await?;
+        let prepared = prepared.with_scripts(self, &caller).await?;
+        let request = Request {
+            plugins: self.clone(),
+            caller,
+            text,
+            replay: if may_replay { Replay::IfNeeded } else { Replay::Never },
+        };
 
-        let plugins = self.clone();
-        let applying = self.detach(async move {
-            let mut writer = Writer::begin(&plugins).await?;
-            let candidate = writer
-                .keep_turn_during(Candidate::compile(&plugins, &caller, prepared))
-                .await?;
-            let scripts = candidate.scripts.clone();
-            let mut planner = Planner::new(&plugins, &caller);
-            let change = writer.keep_turn_during(planner.plan(candidate, false)).await?;
-            if change.plan.needs_replay && !may_replay {
-                let Plan { name, loses_state, .. } = &change.plan;
-                let reasons = loses_state.join("; ");
-                let detail =
-                    format!("pipeline {name} cannot keep its state: {reasons}; apply it with a replay to discard it");
-                return Err(Error::new(Refusal::NeedsReplay, detail));
-            }
-            writer.carry_out(change, &scripts).await
+        let applying = self.detach_with(|slot| async move {
+            let writer = Writer::begin(&request.plugins).await?;
+            request.carry_out(writer, prepared, slot).await
         });
         let plan = applying.await?;
         // Before a new start, the earlier tasks have ended.
@@ -120,7 +116,7 @@ impl Plugins {
     /// Discards the state and reads the input again, also if the pipeline was paused.
     pub async fn replay_pipeline(self: &Arc<Self>, caller: CallContext, name: PipelineName) -> Result<Plan, Error> {
         let plugins = self.clone();
-        self.detach(async move {
+        self.detach_with(|slot| async move {
             let mut writer = Writer::begin(&plugins).await?;
             let record = plugins.find_pipeline(&name)?.record;
             let text = PipelineText {
@@ -130,14 +126,14 @@ impl Plugins {
                 modules: BTreeMap::new(),
                 script_lines: Vec::new(),
             };
-            let prepared = writer.keep_turn_during(Prepared::parse(&plugins, text)).await?;
-            let candidate = writer
-                .keep_turn_during(Candidate::compile(&plugins, &caller, prepared))
-                .await?;
-            let scripts = candidate.scripts.clone();
-            let mut planner = Planner::new(&plugins, &caller);
-            let change = writer.keep_turn_during(planner.plan(candidate, true)).await?;
-            writer.carry_out(change, &scripts).await
+            let prepared = writer.keep_turn_during(Prepared::parse(&plugins, text.clone())).await?;
+            let request = Request {
+                plugins: plugins.clone(),
+                caller,
+                text,
+                replay: Replay::Always,
+            };
+            request.carry_out(writer, prepared, slot).await
         })
         .await
     }
@@ -149,6 +145,7 @@ impl Plugins {
             let mut writer = Writer::begin(&plugins).await?;
             let intent = StoredPipeline {
                 unfinished: Some(Intent::Delete),
+                at_work_until_ms: None,
                 closing: None,
                 ..StoredPipeline::clone(&plugins.find_pipeline(&name)?.record)
             };
@@ -212,22 +209,30 @@ impl Plugins {
 }
 
 impl Writer<'_> {
-    async fn carry_out(&mut self, change: Change, scripts: &Scripts) -> Result<Plan, Error> {
+    /// Stores the scripts, and then either the whole change or its intent.
+    async fn begin_change(&mut self, change: &Change, scripts: &Scripts) -> Result<(), Error> {
         let name = &change.plan.name;
-        let earlier = self.plugins.pipeline(name);
         let missing = self.missing_scripts(scripts);
 
-        if let Err(error) = self.store_change(&change, &missing).await {
-            if let Err(cause) = self.take_back_scripts(name, &missing).await {
-                warn!(pipeline = %name, error = describe(&cause), "cannot delete the scripts of a failed change");
-            }
-            return Err(error);
+        let stored = self.store_change(change, &missing).await;
+        if stored.is_err()
+            && let Err(cause) = self.take_back_scripts(name, &missing).await
+        {
+            warn!(pipeline = %name, error = describe(&cause), "cannot delete the scripts of a failed change");
         }
+        stored
+    }
 
-        if let Some(earlier) = earlier {
-            self.delete_unused_scripts(&earlier.record).await;
+    /// `earlier` is the pipeline's record from before the change began.
+    async fn finish_change(&mut self, change: &Change, earlier: Option<&StoredPipeline>) -> Result<(), Error> {
+        if matches!(change.plan.action, PlanAction::Create | PlanAction::Replay) {
+            let topics = earlier.map(|record| record.topics.clone());
+            self.start_over(change, topics.unwrap_or_default()).await?;
         }
-        Ok(change.plan)
+        if let Some(earlier) = earlier {
+            self.delete_unused_scripts(earlier).await;
+        }
+        Ok(())
     }
 
     async fn store_change(&mut self, change: &Change, scripts: &[NewScript]) -> Result<(), Error> {
@@ -236,44 +241,46 @@ impl Writer<'_> {
         match change.plan.action {
             PlanAction::None => Ok(()),
             PlanAction::Update => self.store_stages(change, false).await,
-            PlanAction::Create => self.start_over(change, Intent::Create).await,
-            PlanAction::Replay => self.start_over(change, Intent::Replay).await,
+            PlanAction::Create => self.store_intent(change, Intent::Create).await,
+            PlanAction::Replay => self.store_intent(change, Intent::Replay).await,
         }
     }
 
-    async fn start_over(&mut self, change: &Change, intent: Intent) -> Result<(), Error> {
+    async fn store_intent(&mut self, change: &Change, intent: Intent) -> Result<(), Error> {
         let (plugins, name) = (self.plugins, &change.plan.name);
         // Whatever the guarantee, this is a first use of transactions. The cluster then refuses brokers of earlier releases.
         if let Some((first, _)) = change.stages.first() {
             check_transactions(plugins, first).await?;
         }
-        let mut earlier_topics = plugins
-            .pipeline(name)
-            .map(|it| it.record.topics.clone())
-            .unwrap_or_default();
         let mut record = change.record.clone();
         record.unfinished = Some(intent);
-        record.topics.extend_from_slice(&earlier_topics);
-        record.topics.sort();
-        record.topics.dedup();
+        record.at_work_until_ms = change.earlier_rows.is_some().then(table_replay::at_work_until_ms);
 
-        // If this change fails, the next one must find the earlier scripts to delete them.
+        // If this change fails, the next one must find the earlier topics and scripts to delete them.
         if let Some(earlier) = plugins.pipeline(name) {
+            record.topics.extend_from_slice(&earlier.record.topics);
+            record.former_lookups.clone_from(&earlier.record.former_lookups);
             let mut modules = earlier.record.modules.clone();
             modules.append(&mut record.modules);
             record.modules = modules;
         }
+        record.topics.sort();
+        record.topics.dedup();
 
         // Nothing but its end keeps an earlier task from writing to a new repartition topic.
         if let Some(task) = self.stop_stages(name, &record).await? {
             return Err(still_runs(&task, "the pipeline is stopped; repeat the request"));
         }
-        // The paused stages still end the transactions of their predecessors, and show a repeat how the rows were written.
-        if let Some((rows, (_, stage))) = change.earlier_rows.as_ref().zip(change.stages.last()) {
-            rows.delete(self, &owner::of(stage)).await?;
-        }
+        Ok(())
+    }
+
+    async fn start_over(&mut self, change: &Change, mut earlier_topics: Vec<TopicName>) -> Result<(), Error> {
+        let plugins = self.plugins;
+        let name = &change.plan.name;
+        let intent = plugins.find_pipeline(name)?.record;
+
         earlier_topics.retain(|topic| !change.keeps_dead_letters_in(topic));
-        self.delete_stages(name, &record, &earlier_topics).await?;
+        self.delete_stages(name, &intent, &earlier_topics).await?;
         for (stage, deployment) in &change.stages {
             if change.start_of(deployment) != From::Latest {
                 dismiss_inherited(plugins, &plugins.context, self, stage).await?;
@@ -349,11 +356,10 @@ impl Writer<'_> {
 }
 
 fn check_finished(pipeline: &DeployedPipeline) -> Result<(), Error> {
-    let Some(intent) = pipeline.record.unfinished else {
+    let name = &pipeline.name;
+    let Some(fault) = pipeline.record.unfinished_change(name, client::clock::now()) else {
         return Ok(());
     };
-    let name = &pipeline.name;
-    let fault = intent.fault(name);
     let detail = format!("pipeline {name} {}. {} {}", fault.condition, fault.detail, fault.remedy);
     Err(Error::new(Refusal::UnfinishedChange, detail))
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use deployment::ProcessorName;
+use deployment::pipeline::PipelineName;
 use deployment::report::{ReportKey, TaskAssignment, TaskReport};
 use deployment::running::{TaskPhase, TaskStatus};
 use deployment::stage::StageProgress;
@@ -108,9 +109,10 @@ impl TaskEntry {
         }
     }
 
-    pub(super) fn set_awaits_table(&self, awaits_table: bool) {
+    pub(super) fn set_awaits_table(&self, awaits_table: bool, replayed: Option<&PipelineName>) {
         if let Some(stage) = &mut self.lock().stage {
             stage.awaits_table = awaits_table;
+            stage.awaits_replay_of = replayed.filter(|_| awaits_table).map(ToString::to_string);
         }
     }
 
@@ -207,6 +209,7 @@ impl TaskEntry {
         status.stage = task.stage_progress().map(|stage| StageProgress {
             is_held: earlier.is_held,
             awaits_table: earlier.awaits_table,
+            awaits_replay_of: earlier.awaits_replay_of.clone(),
             ..stage
         });
         drop(status);

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use client::{Isolation, Start};
 use deployment::operation::EmitSpec;
-use deployment::pipeline::Intent;
+use deployment::pipeline::{DeployedPipeline, Intent, PipelineName};
 use deployment::running::Deployed;
 use model::Offset;
 use model::causes::describe;
@@ -36,8 +36,8 @@ pub(super) struct FillerWatch {
     generation: Option<u64>,
     /// Each comes after those that write its inputs.
     fillers: Vec<Deployed>,
-    /// Whether a replay is deleting rows from a table, or from a topic that fills one. Its own stages may be missing meanwhile.
-    awaits_replay: bool,
+    /// A pipeline whose replay is deleting rows from a table, or from a topic that fills one. Its stages may be missing meanwhile.
+    replayed: Option<PipelineName>,
     /// The tables are complete for the records of the input below this offset.
     covered: Offset,
     /// It holds at most one future, which gives the next value of `covered`.
@@ -57,7 +57,7 @@ impl Job {
         if steps[0].batch.is_empty() {
             return true;
         }
-        if watch.awaits_replay {
+        if watch.replayed.is_some() {
             // The end of the replay is a change, which ends the round.
             watch.round.spawn(std::future::pending());
             return false;
@@ -93,7 +93,7 @@ impl Job {
         }
 
         let is_waiting = !watch.round.is_empty();
-        self.entry.set_awaits_table(is_waiting);
+        self.entry.set_awaits_table(is_waiting, watch.replayed.as_ref());
         is_waiting
     }
 
@@ -117,15 +117,14 @@ impl Job {
 
         let filler_inputs = fillers.iter().flat_map(|filler| filler.deployment.inputs());
         let needed = Vec::from_iter(self.deployment.lookup_topics().chain(filler_inputs));
-        let pipelines = self.parts.deployments.pipelines();
-        let mut records = pipelines.iter().map(|pipeline| &pipeline.record);
-        let awaits_replay = records.any(|record| {
+        let mut pipelines = self.parts.deployments.pipelines().into_iter();
+        let replayed = pipelines.find(|DeployedPipeline { record, .. }| {
             record.unfinished == Some(Intent::Replay) && record.has_table() && needed.contains(&&record.to)
         });
 
         self.stage.fillers = FillerWatch {
             generation,
-            awaits_replay,
+            replayed: replayed.map(|pipeline| pipeline.name),
             fillers,
             ..FillerWatch::default()
         };

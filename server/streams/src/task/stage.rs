@@ -255,6 +255,7 @@ impl Staging {
             has_read_ahead: sequencer.is_some_and(|it| it.first_unread() < it.frontier),
             is_held: false,
             awaits_table: false,
+            awaits_replay_of: None,
             owed_time_ms: None,
             can_close_windows: true,
             withheld_time_ms: withheld.filter(|time| Some(*time) > stream_time).map(Timestamp::millis),

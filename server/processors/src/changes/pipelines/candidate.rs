@@ -196,6 +196,8 @@ impl Candidate {
             paused: false,
             topics,
             unfinished: None,
+            at_work_until_ms: None,
+            former_lookups: Vec::new(),
             closing: None,
         };
         Ok(Candidate {

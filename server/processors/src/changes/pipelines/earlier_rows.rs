@@ -6,7 +6,8 @@
 //! Invariants:
 //! - The earlier stages are paused, and the new ones are not stored yet. A repeat after a crash finds the rows that are left.
 //! - A tombstone has the key's bytes, the partition and the timestamp of the record that it deletes.
-//! - A transaction commits only if the turn for changes was still held after its last write. So no tombstone follows a new result.
+//! - Each transaction has a turn of its own, and commits only if that was still held after its last write. So no tombstone follows a
+//!   new result.
 //! - A key stays if another writer has its last record.
 
 mod keys;
@@ -16,6 +17,7 @@ mod writers;
 use std::ops::Range;
 use std::time::Duration;
 
+use client::admin::TransactionStatus;
 use client::log_bounds::partitions_of;
 use client::{CallContext, Isolation, ProduceRecord, ProducerOptions, Start, TransactionalProducer};
 use deployment::ProcessorName;
@@ -27,6 +29,7 @@ use self::keys::Keys;
 use self::scan::Scan;
 use self::writers::{Writers, WrittenBy};
 use super::candidate::Candidate;
+use super::table_replay::Claim;
 use crate::changes::Writer;
 use crate::changes::topics::find_topic;
 use crate::error::{Error, Refusal};
@@ -36,6 +39,8 @@ use crate::plugins::Plugins;
 const TRANSACTION_RECORDS_MAX: usize = 10_000;
 /// After a crash, readers of the output wait this long unless the replay is repeated.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// An older transaction is not that of a task, and may not end soon.
+const AWAITED_TRANSACTION_AGE_MAX: Duration = Duration::from_secs(90);
 
 /// The rows of one pipeline in its output.
 pub(super) struct EarlierRows {
@@ -68,8 +73,35 @@ impl EarlierRows {
         })
     }
 
-    /// Refuses the replay if the output has a row that may or may not be the pipeline's.
+    /// Refuses the replay if it could not delete the rows, before it stops the pipeline.
     pub(super) async fn check(&self, plugins: &Plugins) -> Result<(), Error> {
+        self.check_transactions(plugins).await?;
+        self.check_writers(plugins).await
+    }
+
+    /// The replay cannot read past an open transaction.
+    async fn check_transactions(&self, plugins: &Plugins) -> Result<(), Error> {
+        let partitions = self.partitions(plugins).await?.into_iter().collect();
+        let open = plugins.client.open_transactions(&plugins.context, &partitions).await;
+        let lasting = open.transactions.iter().find(|transaction| match transaction.status {
+            TransactionStatus::Coordinated { age, .. } => age > AWAITED_TRANSACTION_AGE_MAX,
+            TransactionStatus::Hanging => true,
+            TransactionStatus::Unknown { .. } => false,
+        });
+        let Some(transaction) = lasting else {
+            return Ok(());
+        };
+
+        let detail = format!(
+            "the replay of pipeline {} must read {}, but a transaction of producer {} has long been open at offset {}; nothing was \
+             changed, so repeat the request when it has ended, or use `millstream transaction abort`",
+            self.pipeline, transaction.partition, transaction.producer.id, transaction.first_offset
+        );
+        Err(Error::new(Refusal::OutputInUse, detail))
+    }
+
+    /// Looks for a row that may or may not be the pipeline's.
+    async fn check_writers(&self, plugins: &Plugins) -> Result<(), Error> {
         if self.are_marked {
             return Ok(());
         }
@@ -88,19 +120,23 @@ impl EarlierRows {
     }
 
     /// Writes the tombstones on behalf of `owner`.
-    pub(super) async fn delete(&self, writer: &mut Writer<'_>, owner: &CallContext) -> Result<(), Error> {
-        let plugins = writer.plugins;
+    pub(super) async fn delete(&self, claim: &Claim<'_>, owner: &CallContext) -> Result<(), Error> {
+        let plugins = claim.plugins;
         let partitions = self.partitions(plugins).await?;
         if partitions.is_empty() {
             return Ok(());
         }
 
-        let writers = writer.keep_turn_during(self.writers(plugins)).await?;
-        let mut producer = writer.keep_turn_during(self.start_producer(plugins)).await?;
+        let writers = self.writers(plugins).await?;
+        // Without a turn, this could fence the producer of a later replay.
+        let mut producer = claim
+            .turn()
+            .await?
+            .keep_turn_during(self.start_producer(plugins))
+            .await?;
         for partition in &partitions {
             // A task may have left a transaction open that still commits.
-            let offsets = offsets_of(plugins, partition, Isolation::ReadUncommitted);
-            let offsets = writer.keep_turn_during(offsets).await?;
+            let offsets = offsets_of(plugins, partition, Isolation::ReadUncommitted).await?;
             let mut rows = RowReader {
                 plugins,
                 partition,
@@ -110,11 +146,12 @@ impl EarlierRows {
             };
 
             while !rows.unread.is_empty() {
-                let keys = writer.keep_turn_during(rows.next_keys()).await?;
+                let keys = rows.next_keys().await?;
                 let mut tombstones = keys.into_tombstones(partition.partition).peekable();
                 while tombstones.peek().is_some() {
                     let records = tombstones.by_ref().take(TRANSACTION_RECORDS_MAX).collect();
-                    self.commit(writer, &mut producer, owner, records).await?;
+                    self.commit(&mut claim.turn().await?, &mut producer, owner, records)
+                        .await?;
                 }
             }
         }

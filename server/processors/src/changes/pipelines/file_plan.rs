@@ -66,7 +66,7 @@ impl Plugins {
         }
         for candidate in in_order(candidates) {
             planner.keep_results(&candidate, &mut plan.topics).await?;
-            plan.pipelines.push(planner.plan(candidate, false).await?.plan);
+            plan.pipelines.push(planner.preview(candidate).await?);
         }
         for topic in &plan.topics {
             planner.check_growth(topic, &mut plan.warnings)?;

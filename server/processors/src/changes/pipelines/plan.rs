@@ -1,6 +1,6 @@
 //! Checks a pipeline and decides what applying it does. Whatever can refuse a request is here, before the first write.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -66,6 +66,15 @@ pub(super) struct Change {
     pub(super) earlier_rows: Option<EarlierRows>,
 }
 
+/// What the topics of a pipeline hold before it starts over.
+#[derive(Default)]
+struct StoredRecords<'a> {
+    /// Whether `to` has records.
+    has_output: bool,
+    /// The topics of `from` and of joins whose first records are deleted.
+    shortened_inputs: Vec<&'a TopicName>,
+}
+
 /// Plans one pipeline after another, each as if the earlier ones were applied.
 pub(super) struct Planner<'a> {
     pub(super) plugins: &'a Arc<Plugins>,
@@ -93,7 +102,17 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// With `is_replay`, the pipeline starts over even if it could keep its state.
+    /// What applying the pipeline would do.
+    pub(super) async fn preview(&mut self, candidate: Candidate) -> Result<Plan, Error> {
+        let change = self.plan(candidate, false).await?;
+        if let Some(rows) = &change.earlier_rows {
+            rows.check(self.plugins).await?;
+        }
+        Ok(change.plan)
+    }
+
+    /// With `is_replay`, the pipeline starts over even if it could keep its state. [`EarlierRows::check`] is left to the caller,
+    /// because it can take too long for a turn.
     pub(super) async fn plan(&mut self, mut candidate: Candidate, is_replay: bool) -> Result<Change, Error> {
         let plugins: &'a Plugins = self.plugins;
         let mut adoption = owner::Adoption::new(&plugins.client, self.caller);
@@ -123,12 +142,10 @@ impl<'a> Planner<'a> {
         if !change.stages.is_empty() {
             self.check_stages(&candidate).await?;
         }
-        if let Some(rows) = &change.earlier_rows {
-            // An unfinished replay has passed this check, and may have deleted rows since.
-            if current.is_some_and(|current| current.record.unfinished.is_none()) {
-                self.check_rows_come_back(&candidate).await?;
-            }
-            rows.check(plugins).await?;
+        let stored = self.stored_records(&candidate, change.plan.action).await?;
+        // An unfinished replay has passed this check, and may have deleted rows since.
+        if change.earlier_rows.is_some() && current.is_some_and(|current| current.record.unfinished.is_none()) {
+            stored.check_rows_come_back(&candidate)?;
         }
         for topic in &mut change.plan.create_topics {
             if !shapes.has(&topic.name) {
@@ -139,7 +156,7 @@ impl<'a> Planner<'a> {
         for topic in &candidate.record.topics {
             self.planned_owners.insert(topic.clone(), candidate.name.clone());
         }
-        let warnings = self.warnings(&candidate, change.plan.action).await?;
+        let warnings = self.warnings(&candidate, change.plan.action, &stored);
         change.plan.warnings.extend(warnings);
         Ok(change)
     }
@@ -212,56 +229,45 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    async fn has_records(&self, topic: &TopicName) -> Result<bool, Error> {
-        Ok(self.offsets(topic).await?.iter().any(|range| !range.is_empty()))
-    }
+    /// Asks only for what a plan with this action needs.
+    async fn stored_records<'c>(
+        &self,
+        candidate: &'c Candidate,
+        action: PlanAction,
+    ) -> Result<StoredRecords<'c>, Error> {
+        let mut stored = StoredRecords::default();
+        if action == PlanAction::Replay || (action == PlanAction::Create && candidate.writes_table()) {
+            let offsets = self.offsets(&candidate.record.to).await?;
+            stored.has_output = offsets.iter().any(|range| !range.is_empty());
+        }
+        if action != PlanAction::Replay {
+            return Ok(stored);
+        }
 
-    /// The topics of `from` and of joins whose first records are deleted.
-    async fn shortened_inputs<'c>(&self, candidate: &'c Candidate) -> Result<Vec<&'c TopicName>, Error> {
         let Compiled { inputs, stages, .. } = &candidate.compiled;
-        let mut shortened = Vec::new();
         for topic in inputs {
             let is_replayed = stages.iter().any(|(_, stage)| stage.input == *topic);
             if is_replayed && self.offsets(topic).await?.iter().any(|offsets| offsets.start > 0) {
-                shortened.push(topic);
+                stored.shortened_inputs.push(topic);
             }
         }
-        Ok(shortened)
+        Ok(stored)
     }
 
-    /// The output may be the only place that still has the results of deleted records.
-    async fn check_rows_come_back(&self, candidate: &Candidate) -> Result<(), Error> {
-        let name = &candidate.name;
-        let to = &candidate.record.to;
-        let Some(input) = self.shortened_inputs(candidate).await?.pop() else {
-            return Ok(());
-        };
-        if !self.has_records(to).await? {
-            return Ok(());
-        }
-
-        let detail = format!(
-            "the first records of {input} are deleted, so the replay of pipeline {name} would delete rows in {to} that it cannot \
-             compute again; set `to` to a new topic, or pause the pipeline and delete topic {to} first"
-        );
-        Err(Error::new(Refusal::OutputInUse, detail))
-    }
-
-    async fn warnings(&self, candidate: &Candidate, action: PlanAction) -> Result<Vec<String>, Error> {
+    fn warnings(&self, candidate: &Candidate, action: PlanAction, stored: &StoredRecords<'_>) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.bypassed_serde(candidate));
         let to = &candidate.record.to;
         let is_table = candidate.writes_table();
-        if action == PlanAction::Create && is_table && self.has_records(to).await? {
+        if action == PlanAction::Create && is_table && stored.has_output {
             warnings.push(format!(
                 "topic {to} already has records, and the table deletes only rows that it has written itself; set `to` to a new topic"
             ));
         }
         if action != PlanAction::Replay {
-            return Ok(warnings);
+            return warnings;
         }
 
-        let has_records = self.has_records(to).await?;
-        if has_records && is_table {
+        if stored.has_output && is_table {
             warnings.push(format!(
                 "the replay first deletes the earlier rows of the pipeline in {to}, so each is missing until it is computed again"
             ));
@@ -274,14 +280,14 @@ impl<'a> Planner<'a> {
         {
             let skipped = |from| format!("with `start: latest`, the replay skips all records that {from} has now");
             warnings.extend(record.inputs().map(skipped));
-            return Ok(warnings);
+            return warnings;
         }
-        for input in self.shortened_inputs(candidate).await? {
+        for input in &stored.shortened_inputs {
             warnings.push(format!(
                 "the first records of {input} are deleted, so the results of the replay lack them"
             ));
         }
-        if has_records && !is_table {
+        if stored.has_output && !is_table {
             warnings.push(format!(
                 "the replay adds its results to those in {to}; set `to` to a new topic to keep them apart"
             ));
@@ -291,7 +297,7 @@ impl<'a> Planner<'a> {
             warnings
                 .extend(read.map(|input| format!("processor {name} reads {input} and gets the results of both runs")));
         }
-        Ok(warnings)
+        warnings
     }
 
     /// The offsets in each partition. None if the topic is missing, or if a leader does not answer.
@@ -300,6 +306,23 @@ impl<'a> Planner<'a> {
         let partitions = found.as_ref().map(partitions_of).unwrap_or_default();
         let found = bounds(&plugins.client, &plugins.context, &partitions).await;
         Ok(found.unwrap_or_default().into_values().collect())
+    }
+}
+
+impl StoredRecords<'_> {
+    /// The output may be the only place that still has the results of deleted records.
+    fn check_rows_come_back(&self, candidate: &Candidate) -> Result<(), Error> {
+        let Some(input) = self.shortened_inputs.last().filter(|_| self.has_output) else {
+            return Ok(());
+        };
+
+        let name = &candidate.name;
+        let to = &candidate.record.to;
+        let detail = format!(
+            "the first records of {input} are deleted, so the replay of pipeline {name} would delete rows in {to} that it cannot \
+             compute again; set `to` to a new topic, or pause the pipeline and delete topic {to} first"
+        );
+        Err(Error::new(Refusal::OutputInUse, detail))
     }
 }
 
@@ -341,9 +364,9 @@ impl Change {
         if change.plan.action == PlanAction::None && !change.plan.create_topics.is_empty() {
             change.plan.action = PlanAction::Update;
         }
-        change.record.version = change.plan.version;
+        change.set_version(change.plan.version);
         for (_, stage) in &mut change.stages {
-            (stage.version, stage.paused) = (change.record.version, change.record.paused);
+            stage.paused = change.record.paused;
             if starts_over {
                 stage.first_partitions = shapes.tasks_of(candidate, stage);
             }
@@ -422,6 +445,7 @@ impl Change {
             self.plan.changes.push(format!("it runs as {next} instead of {former}"));
         }
 
+        self.record.former_lookups = self.former_lookups(stored, earlier);
         keep_layouts(earlier, &mut self.stages);
         self.stages.retain_mut(|(name, stage)| {
             let Some((_, known)) = earlier.iter().find(|(known, _)| *known == *name) else {
@@ -454,6 +478,25 @@ impl Change {
             self.plan.action = PlanAction::None;
         } else {
             self.plan.changes = vec!["only the text changes, and no task restarts".to_owned()];
+        }
+    }
+
+    /// A lookup that moves to a later stage counts too, because the stages in between keep their state.
+    fn former_lookups(&self, stored: &StoredPipeline, earlier: &[(ProcessorName, Deployment)]) -> Vec<TopicName> {
+        let mut topics = BTreeSet::from_iter(&stored.former_lookups);
+        for (name, stage) in earlier {
+            let successor = self.stages.iter().filter(|(next, _)| next == name);
+            let kept = BTreeSet::from_iter(successor.flat_map(|(_, next)| next.lookup_topics()));
+            topics.extend(stage.lookup_topics().filter(|topic| !kept.contains(topic)));
+        }
+        topics.into_iter().cloned().collect()
+    }
+
+    pub(super) fn set_version(&mut self, version: u64) {
+        self.plan.version = version;
+        self.record.version = version;
+        for (_, stage) in &mut self.stages {
+            stage.version = version;
         }
     }
 

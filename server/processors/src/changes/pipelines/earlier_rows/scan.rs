@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 
-/// It outlasts the transaction of a dead task.
-const STANDSTILL_MAX: Duration = Duration::from_secs(90);
+/// It outlasts the longest transaction that a broker allows by default.
+const STANDSTILL_MAX: Duration = Duration::from_secs(16 * 60);
 const FETCH_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) struct Scan<'a> {
