@@ -211,6 +211,30 @@ def a_join_and_an_aggregate_equal_the_current_rows_on_workers(cluster, _admin):
         random_changes(pipelines, [first.kill, first.start])
 
 
+MISMATCHED = """
+topics:
+  orders: { partitions: 1, configs: { cleanup.policy: compact } }
+  limits: { partitions: 1, configs: { cleanup.policy: compact } }
+pipelines:
+  joined: { from: orders, steps: [{ key: value.id }, { table: {} }, { join: { topic: limits, on: value.limit, as: found } }], to: joined }
+"""
+
+
+@scenario
+def a_join_that_finds_no_partner_and_an_id_from_the_value_have_warnings(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    contains(pipelines.apply(MISMATCHED), "so deleted rows would stay")
+    pipelines.writer.write([Record("limits", 0, '{"id": 1}', {})])
+    send(pipelines, "orders", [(key, {"id": key, "limit": 1}) for key in range(10)])
+
+    warnings = expect_table(pipelines, "joined", {})["warnings"]
+    contains(" ".join(warning["remedy"] for warning in warnings), "key: key_json.id")
+
+    send(pipelines, "limits", [(1, {})])
+    status = expect_table(pipelines, "joined", {str(key): {"id": key, "limit": 1, "found": {}} for key in range(10)})
+    equal([], status["warnings"], "the warnings")
+
+
 @scenario
 def a_row_is_deleted_if_a_script_drops_it_throws_or_runs_out_of_memory(cluster, _admin):
     pipelines = on_nodes(cluster, 1)

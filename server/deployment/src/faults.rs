@@ -23,6 +23,7 @@ const OVERDUE_MS_MIN: i64 = 30 * 60_000;
 /// Before that, they are a warning once their partition has been quiet for this long.
 const QUIET_MS_MIN: i64 = 10_000;
 const LACKS_RIGHT: &str = "waits for a right";
+const FINDS_NO_PARTNERS: &str = "has a join that finds no partners";
 const MISSES_LOOKUPS: &str = "has lookups that find no row";
 
 /// Whether a task's reason says that its owner lacks a right.

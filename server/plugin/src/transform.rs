@@ -38,6 +38,11 @@ pub trait Transform: Send {
         false
     }
 
+    /// For a join: whether a row has found its partner since the plugin started.
+    fn has_found_partner(&self) -> bool {
+        false
+    }
+
     /// Makes the values of a page of one store readable, for a query. It must not write.
     ///
     /// # Errors

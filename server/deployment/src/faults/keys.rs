@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use model::{Fault, FaultCode};
 
-use super::incomplete;
+use super::{FINDS_NO_PARTNERS, incomplete};
 use crate::operation::JoinSpec;
 use crate::running::{ProcessorStatus, TaskStatus};
+use crate::stage::StateAction;
 use crate::tally::{Partitioner, TaskPartition};
 
 /// Two partitioners rarely agree on this many keys.
@@ -57,6 +58,10 @@ impl ProcessorStatus {
 
     /// The first side of each key finds no partner, so the counts of a table-table join say nothing.
     pub(super) fn disjoint_tables(&self) -> Option<Fault> {
+        if self.joins_rows() {
+            return self.rows_without_partners();
+        }
+
         let tallies = || self.tasks.iter().map(|task| &task.tally);
         let [left, right]: [usize; 2] = [0, 1].map(|side| tallies().map(|it| it.keys[side].keys().len()).sum());
         let is_disjoint = matches!(self.operation().join, Some(JoinSpec::TableTable { .. }))
@@ -68,6 +73,33 @@ impl ProcessorStatus {
             let remedy = "Check that both topics write their keys alike, for example without quotes.";
             incomplete(FaultCode::UnmatchedRecords, "may find no partners", detail, remedy)
         })
+    }
+
+    fn joins_rows(&self) -> bool {
+        let state = self
+            .deployed
+            .deployment
+            .stage
+            .as_ref()
+            .and_then(|stage| stage.state.as_ref());
+        state.is_some_and(|state| matches!(state.action, StateAction::JoinRows(_)))
+    }
+
+    fn rows_without_partners(&self) -> Option<Fault> {
+        let changes = self.records().read();
+        if changes <= COMPARED_KEYS_MIN as u64 || self.tasks.iter().any(|task| task.tally.has_found_partner) {
+            return None;
+        }
+
+        let detail = format!("The join has had {changes} changes, and no row has found a partner.");
+        let remedy = "Check that `on` gives the keys as the joined topic has them. For keys such as `{\"id\": 1}`, give the join \
+                      `key: key_json.id`.";
+        Some(incomplete(
+            FaultCode::UnmatchedRecords,
+            FINDS_NO_PARTNERS,
+            detail,
+            remedy,
+        ))
     }
 
     fn shared_key(&self, inputs: &[&str]) -> Option<String> {

@@ -92,15 +92,17 @@ impl ProcessorStatus {
         let is_rejection = [FaultCode::RejectedRecords, FaultCode::RejectedResults].contains(&fault.code);
         if let Some(pipeline) = pipeline.filter(|_| is_rejection && self.writes_rows()) {
             let remedy = format!(
-                "A rejected row is missing from the results until its next change. Correct it at its source. Or correct the step \
-                 that the dead letters name, apply the file, and run `millstream pipeline replay {pipeline}`. The count includes \
-                 rows that have been corrected since."
+                "A rejected row is missing from the results until its next change, and a rejected tombstone leaves its row in them. \
+                 Correct the row at its source. Or correct the step that the dead letters name, apply the file, and run \
+                 `millstream pipeline replay {pipeline}`. The count includes rows that have been corrected since."
             );
             return Fault { remedy, ..fault };
         }
 
         match pipeline
-            .filter(|_| ![super::LACKS_RIGHT, super::MISSES_LOOKUPS].contains(&&*fault.condition))
+            .filter(|_| {
+                ![super::LACKS_RIGHT, super::MISSES_LOOKUPS, super::FINDS_NO_PARTNERS].contains(&&*fault.condition)
+            })
             .and_then(|pipeline| remedy(fault.code, pipeline))
         {
             Some(remedy) => Fault { remedy, ..fault },

@@ -131,7 +131,9 @@ impl Pipeline {
     pub fn compaction_warnings(&self) -> Vec<CompactionWarning> {
         let mut warnings = Vec::new();
         for topic in self.sources() {
-            let text = self.takes_rows_for_events(topic);
+            let text = self
+                .takes_rows_for_events(topic)
+                .or_else(|| self.loses_deletions(topic));
             warnings.extend(text.map(|text| CompactionWarning {
                 topic: topic.clone(),
                 text,
@@ -144,6 +146,21 @@ impl Pipeline {
             text,
         }));
         warnings
+    }
+
+    fn loses_deletions(&self, topic: &TopicName) -> Option<String> {
+        let (events, table) = split(&self.steps);
+        let is_plain_table = table.first().is_some_and(|step| matches!(step.body, Body::Table(None)));
+        if !is_plain_table || events.iter().any(|step| matches!(step.body, Body::Aggregate { .. })) {
+            return None;
+        }
+
+        let is_by_value = |step: &&Step| matches!(&step.body, Body::Stateless(Action::Key(key)) if reads_value(key));
+        let line = events.iter().find(is_by_value)?.at.line;
+        Some(format!(
+            "topic {topic} is compacted, and the key on line {line} comes from the value, which a tombstone lacks, so deleted rows \
+             would stay; take the id from `key` or `key_json`"
+        ))
     }
 
     fn takes_rows_for_events(&self, topic: &TopicName) -> Option<String> {

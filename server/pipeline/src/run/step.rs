@@ -279,6 +279,7 @@ impl Step {
                 let is_json = group.is_json_key();
                 // As in SQL, null is a group too.
                 let (key, is_json) = match group.into_key(budget)? {
+                    Some(key) if looks_like_null(&key) => (Cow::Owned([b"\"", &*key, b"\""].concat()), false),
                     Some(key) => (key, is_json),
                     None => (Cow::Borrowed(&b"null"[..]), true),
                 };
@@ -309,6 +310,15 @@ impl Step {
             },
         })
     }
+}
+
+/// Such a text gets a further pair of quotes as the key of a group, so that it has neither the key of null nor that of another text.
+fn looks_like_null(key: &[u8]) -> bool {
+    let mut inner = key;
+    while let [b'"', rest @ .., b'"'] = inner {
+        inner = rest;
+    }
+    inner == b"null"
 }
 
 #[inline]

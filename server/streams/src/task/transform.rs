@@ -75,6 +75,7 @@ impl Transforming {
 
     fn note_success(&mut self, rows: usize) {
         self.plugin.resize_calls(false);
+        self.core.tally.has_found_partner |= self.plugin.has_found_partner();
 
         let room_bytes = self.core.options.limits.call_state_bytes() / 2;
         let fitting = rows

@@ -10,6 +10,7 @@
 //! A partner can have more rows than one call can answer. A timer that is always due then answers the others. It reads the partner
 //! again each time, so records that come in between do no harm.
 
+use std::cell::Cell;
 use std::sync::PoisonError;
 
 use bytes::{Buf, BufMut, Bytes};
@@ -40,6 +41,7 @@ pub(in crate::run) struct Partners {
     join: RowJoin,
     has_typed_keys: bool,
     call_size: CallSize,
+    has_found_partner: Cell<bool>,
 }
 
 struct Left {
@@ -63,6 +65,7 @@ struct Call<'a> {
     output: &'a mut Output,
     answers_left: usize,
     bytes_left: usize,
+    has_found_partner: &'a Cell<bool>,
 }
 
 impl Partners {
@@ -72,6 +75,7 @@ impl Partners {
             join,
             has_typed_keys,
             call_size: CallSize::default(),
+            has_found_partner: Cell::new(false),
         }
     }
 
@@ -88,6 +92,7 @@ impl Partners {
             output,
             answers_left: self.call_size.0,
             bytes_left: ANSWER_BYTES_MAX,
+            has_found_partner: &self.has_found_partner,
         };
         work(&mut call).map_err(|failure| failure.blamed_on(self.label))
     }
@@ -155,6 +160,10 @@ impl Transform for Partners {
 
     fn inherits_headers(&self) -> bool {
         false
+    }
+
+    fn has_found_partner(&self) -> bool {
+        self.has_found_partner.get()
     }
 
     fn resize_calls(&mut self, has_failed: bool) -> bool {
@@ -263,6 +272,10 @@ impl Call<'_> {
         kind: ChangeKind,
         origin: Option<u32>,
     ) -> Result<(), Failure> {
+        if right.is_some() {
+            self.has_found_partner.set(true);
+        }
+
         let has_result = right.is_some() || self.join.kind == JoinKind::Left;
         let value = left.value.as_deref().filter(|_| has_result);
         let joined = value.map(|value| self.joined(value, right.map(|right| &right.value[..])));

@@ -201,6 +201,18 @@ fn the_rows_whose_key_is_null_are_a_group_too() {
 }
 
 #[test]
+fn the_text_null_is_another_group_than_null() {
+    let mut run = Run::of(&["- table: {}", SUMS]);
+    run.change("in", "1", json!({ "country": null, "amount": 1 }));
+
+    assert_eq!(run.change("in", "2", order("null", 2)), [r#""null" {"amount":2}"#]);
+    assert_eq!(
+        run.change("in", "3", order(r#""null""#, 3)),
+        [r#"""null"" {"amount":3}"#]
+    );
+}
+
+#[test]
 fn a_rejected_record_counts_once_although_it_also_deletes_its_row() {
     let mut run = Run::of(&["- table: {}", "- filter: value > 0"]);
     for value in [json!(1), json!("text"), json!(2), json!([])] {
