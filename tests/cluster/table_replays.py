@@ -87,7 +87,8 @@ def rows_are_deleted_in_their_own_partitions_and_from_a_table_downstream(cluster
     expect_table(pipelines, "copy", rows_above(0))
 
     contains(pipelines.apply(file(10, partitions=2)), "to apply it to all rows, replay")
-    contains(replay(pipelines), "deletes the earlier rows of the pipeline in large")
+    warnings = replay(pipelines)
+    assert "deletes the earlier rows of the pipeline in large" in warnings and "both runs" not in warnings, warnings
     for name in ("large", "copy"):
         expect_table(pipelines, name, rows_above(10))
         equal([], codes(pipelines, name, "faults"), f"the faults of {name}")
@@ -256,6 +257,41 @@ def other_changes_go_on_while_a_replay_waits_and_its_status_says_why(cluster, _a
 
 
 @scenario
+def a_row_stays_that_another_writer_writes_during_the_replay(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    fill(pipelines, file(0, partitions=1))
+    pipelines.apply(file(20, partitions=1))
+    holder = Writer(pipelines.bootstrap, "holder")
+    holder.begin([Record("large", 0, "held", 1)])
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        request = pool.submit(replay, pipelines)
+        until(lambda: codes(pipelines, "large", "warnings"), "the replay waits", lambda found: "open_transaction" in found)
+        pipelines.writer.write([Record("large", 0, "7", 700)])
+        holder.commit()
+        request.result()
+    expect_table(pipelines, "large", rows_above(20) | {"held": 1, "7": 700})
+
+
+@scenario
+def no_row_is_lost_of_a_writer_that_races_with_the_tombstones(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    fill(pipelines, file(0, partitions=1))
+    keys = [f"earlier-{number}" for number in range(30_000)]
+    write_earlier_rows(pipelines, keys)
+
+    written = {}
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        request = pool.submit(replay, pipelines)
+        for key in keys[::500]:
+            pipelines.api("POST", "topics/large/records", {"records": [{"key": key, "value": 2}]})
+            written[key] = 2
+            time.sleep(0.03)
+        request.result()
+    expect_table(pipelines, "large", rows_above(0) | written)
+
+
+@scenario
 def a_later_change_ends_a_replay_that_waits(cluster, _admin):
     pipelines = on_nodes(cluster, 1)
     edited, _ = add_table(pipelines)
@@ -265,7 +301,7 @@ def a_later_change_ends_a_replay_that_waits(cluster, _admin):
         pipelines.api("DELETE", "pipelines/large")
         pipelines.apply(file(0, has_table=False))
         holder.commit()
-        contains(request.result(), "another request has changed pipeline large")
+        contains(request.result(), "another request has changed or deleted pipeline large")
     expect_table(pipelines, "large", rows_above(0) | {"40": 40, "other": 1, "held": 1})
 
 
@@ -334,7 +370,7 @@ def a_node_that_wakes_up_deletes_no_row_of_a_later_replay(cluster, _admin):
         replay_after_failure(elsewhere)
         expect_table(elsewhere, "large", expected)
         frozen.thaw()
-        request.result()
+        assert "is stopped" not in request.result()
     expect_table(elsewhere, "large", expected)
 
 

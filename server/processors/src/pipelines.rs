@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::Isolation;
 use client::admin::OffsetSpec;
 use deployment::ProcessorName;
-use deployment::pipeline::{DeployedPipeline, PipelineName};
+use deployment::pipeline::{DeployedPipeline, Intent, PipelineName};
 use deployment::pipeline_status::{PipelineStatus, StageStatus, UnreadCount};
 use deployment::placement::Placement;
 use deployment::report::ReportKey;
@@ -38,6 +38,11 @@ impl Plugins {
     pub(crate) fn pipeline_of_topic(&self, topic: &TopicName) -> Option<PipelineName> {
         let pipeline = self.pipeline(&PipelineName::before_dot(topic.as_str())?)?;
         pipeline.record.topics.contains(topic).then_some(pipeline.name)
+    }
+
+    pub(crate) fn is_in_replay(&self, stage: &ProcessorName) -> bool {
+        let pipeline = PipelineName::before_dot(stage.as_str()).and_then(|name| self.pipeline(&name));
+        pipeline.is_some_and(|pipeline| pipeline.record.unfinished == Some(Intent::Replay))
     }
 
     /// The topics whose data a processor can hold: its inputs and lookup tables, and those of all stages before it in its pipeline.

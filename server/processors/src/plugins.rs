@@ -347,7 +347,10 @@ impl Plugins {
             .topic(topic.as_str())
             .is_some_and(|known| is_same_topic(stored.topic_id, known.id))
         {
-            return Some(stored.history);
+            // A replay deletes the stages of its pipeline, and stores the new ones a moment later.
+            let mut history = stored.history;
+            history.abandoned_by.take_if(|writer| self.is_in_replay(writer));
+            return Some(history);
         }
         let is_output = self.processors().iter().any(|it| it.deployment.writes_to(topic));
         is_output.then(|| OutputHistory {

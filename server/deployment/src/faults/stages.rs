@@ -39,7 +39,9 @@ impl ProcessorStatus {
         let task = source.tasks.iter().find(|it| it.partition.get() == laggard.partition)?;
         let quiet_ms = now.millis().saturating_sub(task.tally.read_at_ms?);
         let lag_max = if quiet_ms < STALLED_MS_MIN { SMALL_LAG_MAX } else { 0 };
-        let is_read = task.phase == TaskPhase::Running && task.end_offset?.since(task.position?) <= lag_max;
+        let is_read = task.phase == TaskPhase::Running
+            && task.quota.is_none()
+            && task.end_offset?.since(task.position?) <= lag_max;
         let is_active = quiet_ms < QUIET_MS_MIN;
         let is_settled = now.millis().saturating_sub(self.deployed.since.millis()) >= QUIET_MS_MIN;
         let state = match laggard.time_ms.map(|time_ms| latest_ms.saturating_sub(time_ms)) {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use client::admin::OffsetSpec;
 use client::log_bounds::{offsets, partitions_of};
-use deployment::pipeline::{Intent, PipelineName};
 use deployment::records::{DeploymentsKey, From, encode_value};
 use deployment::repeats::{Change, Histories, StoredHistory, TopicOffsets};
 use deployment::running::Deployed;
@@ -86,7 +85,7 @@ impl Writer<'_> {
         Change {
             has_results,
             loses_times,
-            has_deleted_rows: is_fresh && next.is_some_and(Deployment::writes_table) && self.is_in_replay(name),
+            has_deleted_rows: is_fresh && next.is_some_and(Deployment::writes_table) && self.plugins.is_in_replay(name),
             name,
             next,
             fresh_start,
@@ -101,11 +100,6 @@ impl Writer<'_> {
             }
         }
         Ok(())
-    }
-
-    fn is_in_replay(&self, stage: &ProcessorName) -> bool {
-        let pipeline = PipelineName::before_dot(stage.as_str()).and_then(|name| self.plugins.pipeline(&name));
-        pipeline.is_some_and(|pipeline| pipeline.record.unfinished == Some(Intent::Replay))
     }
 
     /// Whether a deleted processor of this name has left its state. False if that is unknown.

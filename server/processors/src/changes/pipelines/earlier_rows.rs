@@ -8,9 +8,11 @@
 //! - A tombstone has the key's bytes, the partition and the timestamp of the record that it deletes.
 //! - Each transaction has a turn of its own, and commits only if that was still held after its last write. So no tombstone follows a
 //!   new result.
-//! - A key stays if another writer has its last record.
+//! - A key stays if another writer has its last record, even one that comes during the replay. A transaction whose tombstone has
+//!   followed such a record is aborted.
 
 mod keys;
+mod reader;
 mod scan;
 mod writers;
 
@@ -26,8 +28,9 @@ use model::causes::describe;
 use model::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 use self::keys::Keys;
+use self::reader::RowReader;
 use self::scan::Scan;
-use self::writers::{Writers, WrittenBy};
+use self::writers::Writers;
 use super::candidate::Candidate;
 use super::table_replay::Claim;
 use crate::changes::Writer;
@@ -39,6 +42,8 @@ use crate::plugins::Plugins;
 const TRANSACTION_RECORDS_MAX: usize = 10_000;
 /// After a crash, readers of the output wait this long unless the replay is repeated.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often in a row other writers may get in the way of one transaction.
+const CONFLICTS_MAX: usize = 100;
 /// An older transaction is not that of a task, and may not end soon.
 const AWAITED_TRANSACTION_AGE_MAX: Duration = Duration::from_secs(90);
 
@@ -137,25 +142,46 @@ impl EarlierRows {
         for partition in &partitions {
             // A task may have left a transaction open that still commits.
             let offsets = offsets_of(plugins, partition, Isolation::ReadUncommitted).await?;
-            let mut rows = RowReader {
-                plugins,
-                partition,
-                writers: &writers,
-                others_end: offsets.end,
-                unread: offsets,
-            };
+            let mut rows = RowReader::new(plugins, partition, &writers, offsets);
 
-            while !rows.unread.is_empty() {
-                let keys = rows.next_keys().await?;
-                let mut tombstones = keys.into_tombstones(partition.partition).peekable();
-                while tombstones.peek().is_some() {
-                    let records = tombstones.by_ref().take(TRANSACTION_RECORDS_MAX).collect();
-                    self.commit(&mut claim.turn().await?, &mut producer, owner, records)
-                        .await?;
-                }
+            while let Some(keys) = rows.next_keys().await? {
+                self.delete_keys(claim, &mut producer, owner, &mut rows, keys).await?;
             }
         }
         Ok(())
+    }
+
+    async fn delete_keys(
+        &self,
+        claim: &Claim<'_>,
+        producer: &mut TransactionalProducer,
+        owner: &CallContext,
+        rows: &mut RowReader<'_>,
+        mut keys: Keys,
+    ) -> Result<(), Error> {
+        let mut conflicts = 0;
+        while conflicts < CONFLICTS_MAX {
+            rows.catch_up(&mut keys).await?;
+            let tombstones = keys.first_tombstones(TRANSACTION_RECORDS_MAX, rows.partition.partition);
+            let count = tombstones.len();
+            if count == 0 {
+                return Ok(());
+            }
+
+            let mut writer = claim.turn().await?;
+            let is_safe = async {
+                let end = self.send(&mut writer, producer, owner, tombstones).await?;
+                let is_overtaken = writer.keep_turn_during(rows.has_new_row_of(&keys, end)).await?;
+                Ok::<bool, Error>(!is_overtaken)
+            };
+            if self.end_transaction(is_safe.await, &mut writer, producer).await? {
+                keys.remove_first(count);
+                conflicts = 0;
+            } else {
+                conflicts += 1;
+            }
+        }
+        Err(self.unfinished("other writers keep writing the same keys"))
     }
 
     async fn partitions(&self, plugins: &Plugins) -> Result<Vec<TopicPartition>, Error> {
@@ -187,36 +213,49 @@ impl EarlierRows {
         Ok(TransactionalProducer::init(client, CallContext::node(), options, &id, TRANSACTION_TIMEOUT).await?)
     }
 
-    async fn commit(
+    /// Returns whether it has committed.
+    async fn end_transaction(
         &self,
+        is_safe: Result<bool, Error>,
         writer: &mut Writer<'_>,
         producer: &mut TransactionalProducer,
-        owner: &CallContext,
-        tombstones: Vec<ProduceRecord>,
-    ) -> Result<(), Error> {
-        if let Err(error) = self.send(writer, producer, owner, tombstones).await {
-            // If the coordinator cannot be told, it aborts the transaction at its timeout.
-            let _ = producer.abort().await;
-            return Err(error);
-        }
-
-        let committed = writer.keep_turn_during(producer.commit()).await;
-        committed.map_err(|error| self.unfinished(&describe(&error)))
+    ) -> Result<bool, Error> {
+        let ended = match is_safe {
+            Ok(true) => writer
+                .keep_turn_during(producer.commit())
+                .await
+                .map_err(|error| describe(&error)),
+            Ok(false) => writer
+                .keep_turn_during(producer.abort())
+                .await
+                .map_err(|error| describe(&error)),
+            Err(_) => {
+                // If the coordinator cannot be told, it aborts the transaction at its timeout.
+                let _ = producer.abort().await;
+                return is_safe;
+            }
+        };
+        ended.map_err(|cause| self.unfinished(&cause)).and(is_safe)
     }
 
+    /// Returns the offset after the last tombstone.
     async fn send(
         &self,
         writer: &mut Writer<'_>,
         producer: &TransactionalProducer,
         owner: &CallContext,
         tombstones: Vec<ProduceRecord>,
-    ) -> Result<(), Error> {
+    ) -> Result<Offset, Error> {
         let sender = producer.producer().for_caller(owner);
         let outcomes = writer.keep_turn_during(sender.send(&self.topic, tombstones)).await?;
-        if let Some(error) = outcomes.into_iter().find_map(Result::err) {
-            return Err(self.unfinished(&error.to_string()));
+        let mut end = Offset::ZERO;
+        for outcome in outcomes {
+            let written = outcome.map_err(|error| self.unfinished(&error.to_string()))?;
+            end = end.max(written.offset.plus(1));
         }
-        writer.confirm_turn().await
+
+        writer.confirm_turn().await?;
+        Ok(end)
     }
 
     fn unfinished(&self, cause: &str) -> Error {
@@ -236,52 +275,4 @@ async fn offsets_of(
 ) -> Result<Range<Offset>, Error> {
     let position = |start| plugins.client.position(&plugins.context, partition, start, isolation);
     Ok(position(Start::Earliest).await?..position(Start::Latest).await?)
-}
-
-/// Finds the pipeline's rows in one partition, as many at a time as fit into [`Keys`].
-struct RowReader<'a> {
-    plugins: &'a Plugins,
-    partition: &'a TopicPartition,
-    writers: &'a Writers<'a>,
-    unread: Range<Offset>,
-    /// No other writer has a row from here on. It saves a partition without such rows from being read more than twice.
-    others_end: Offset,
-}
-
-impl RowReader<'_> {
-    /// A key can come in several calls, which costs only a further tombstone.
-    async fn next_keys(&mut self) -> Result<Keys, Error> {
-        let mut keys = Keys::default();
-        let mut scan = Scan::new(self.plugins, self.partition, self.unread.clone());
-        self.unread.start = self.unread.end;
-
-        while let Some((record, producer)) = scan.next().await? {
-            if record.value.is_some() && self.writers.of(self.partition, &record, producer)? == WrittenBy::Pipeline {
-                keys.insert(&record);
-            } else {
-                keys.remove(&record);
-            }
-
-            if keys.is_full() {
-                self.unread.start = record.offset.plus(1);
-                break;
-            }
-        }
-
-        self.remove_keys_of_others(&mut keys).await?;
-        Ok(keys)
-    }
-
-    async fn remove_keys_of_others(&mut self, keys: &mut Keys) -> Result<(), Error> {
-        let mut scan = Scan::new(self.plugins, self.partition, self.unread.start..self.others_end);
-        self.others_end = self.unread.start;
-
-        while let Some((record, producer)) = scan.next().await? {
-            if record.value.is_some() && self.writers.of(self.partition, &record, producer)? == WrittenBy::Other {
-                keys.remove(&record);
-                self.others_end = record.offset.plus(1);
-            }
-        }
-        Ok(())
-    }
 }

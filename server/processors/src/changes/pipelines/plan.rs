@@ -293,6 +293,9 @@ impl<'a> Planner<'a> {
             ));
         }
         for Deployed { name, deployment, .. } in &self.processors {
+            if is_table && deployment.stage.as_ref().is_some_and(Stage::begins_table_before_state) {
+                continue;
+            }
             let read = deployment.inputs().filter(|input| compiled.outputs.contains(input));
             warnings
                 .extend(read.map(|input| format!("processor {name} reads {input} and gets the results of both runs")));

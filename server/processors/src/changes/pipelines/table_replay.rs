@@ -73,6 +73,10 @@ impl Request {
             if claim.record.version == change.record.version {
                 claim.give_up().await;
             }
+            // The pipeline may be running again, so the cause of this failure would mislead.
+            if claim.is_lost() {
+                return Err(claim.lost());
+            }
             return Err(error);
         }
         Ok(change.plan)
@@ -162,7 +166,7 @@ impl<'a> Claim<'a> {
 
     fn lost(&self) -> Error {
         let name = self.name;
-        let detail = format!("another request has changed pipeline {name} during this replay, and takes its place");
+        let detail = format!("another request has changed or deleted pipeline {name}, which ends this replay");
         Error::new(Refusal::ConcurrentChange, detail)
     }
 }

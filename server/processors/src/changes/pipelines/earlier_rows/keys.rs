@@ -52,21 +52,28 @@ impl Keys {
         self.size_bytes >= BYTES_MAX
     }
 
-    pub(super) fn into_tombstones(self, partition: PartitionIndex) -> impl Iterator<Item = ProduceRecord> {
-        self.rows.into_iter().map(move |(key, row)| {
-            let header = row.key_schema.map(|id| RecordHeader {
-                key: Bytes::from_static(KEY_SCHEMA_HEADER.as_bytes()),
-                value: Some(id),
-            });
+    pub(super) fn contains(&self, record: &Record) -> bool {
+        record.key.as_ref().is_some_and(|key| self.rows.contains_key(key))
+    }
 
-            ProduceRecord {
-                partition: Some(partition),
-                timestamp: Timestamp::from_wire(row.timestamp.millis()),
-                key: Some(key),
-                value: None,
-                headers: Vec::from_iter(header),
-            }
-        })
+    pub(super) fn first_tombstones(&self, count: usize, partition: PartitionIndex) -> Vec<ProduceRecord> {
+        let tombstones = self.rows.iter().take(count).map(|(key, row)| ProduceRecord {
+            partition: Some(partition),
+            timestamp: Timestamp::from_wire(row.timestamp.millis()),
+            key: Some(key.clone()),
+            value: None,
+            headers: Vec::from_iter(row.key_schema.clone().map(|schema| RecordHeader {
+                key: KEY_SCHEMA_HEADER.into(),
+                value: Some(schema),
+            })),
+        });
+        tombstones.collect()
+    }
+
+    pub(super) fn remove_first(&mut self, count: usize) {
+        for (key, row) in std::iter::from_fn(|| self.rows.pop_first()).take(count) {
+            self.size_bytes -= row.size_bytes(&key);
+        }
     }
 }
 
@@ -103,7 +110,7 @@ mod tests {
         keys.insert(&record(b"a", 1, &[]));
         keys.insert(&record(b"a", 2, &["other", KEY_SCHEMA_HEADER]));
 
-        let tombstones = Vec::from_iter(keys.into_tombstones(PartitionIndex::new(3)));
+        let tombstones = keys.first_tombstones(9, PartitionIndex::new(3));
         let [tombstone] = &tombstones[..] else {
             panic!("{tombstones:?}");
         };

@@ -18,6 +18,7 @@ const FETCH_WAIT: Duration = Duration::from_secs(1);
 pub(super) struct Scan<'a> {
     plugins: &'a Plugins,
     partition: &'a TopicPartition,
+    isolation: Isolation,
     unfetched: Range<Offset>,
     fetched: std::vec::IntoIter<Record>,
     producers: BatchProducers,
@@ -28,10 +29,17 @@ impl<'a> Scan<'a> {
         Scan {
             plugins,
             partition,
+            isolation: Isolation::ReadCommitted,
             unfetched: offsets,
             fetched: Vec::new().into_iter(),
             producers: BatchProducers::default(),
         }
+    }
+
+    /// Also returns the records of open and aborted transactions.
+    pub(super) fn uncommitted(self) -> Self {
+        let isolation = Isolation::ReadUncommitted;
+        Scan { isolation, ..self }
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<(Record, Option<ProducerId>)>, Error> {
@@ -56,7 +64,7 @@ impl<'a> Scan<'a> {
         let position = self.unfetched.start;
         let limits = FetchLimits {
             wait: FETCH_WAIT,
-            isolation: Isolation::ReadCommitted,
+            isolation: self.isolation,
             wants_producers: true,
             ..FetchLimits::default()
         };
