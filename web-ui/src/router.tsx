@@ -129,6 +129,13 @@ const pipelineSettings = createRoute({
   path: "/settings",
   component: lazyRouteComponent(() => import("./pipelines/PipelineSettingsPage"), "PipelineSettingsPage"),
 });
+const sink = createRoute({
+  getParentRoute: () => root,
+  path: "/sinks/$sink",
+  // An open dialog must not carry over to another sink.
+  remountDeps: ({ params }) => params.sink,
+  component: lazyRouteComponent(() => import("./sinks/SinkPage"), "SinkPage"),
+});
 const processors = createRoute({
   getParentRoute: () => root,
   path: "/processors",
@@ -273,6 +280,7 @@ export const router = createRouter({
     newPipeline,
     editPipeline,
     pipeline.addChildren([pipelineStatus, pipelineSettings]),
+    sink,
     processors,
     processor.addChildren([status, logs, results, state, deadLetters, settings]),
     groups,

@@ -16,6 +16,7 @@ pub mod processor_operations;
 pub mod processor_status;
 pub mod processors;
 pub mod queues;
+pub mod sinks;
 pub mod tokens;
 pub mod transactions;
 

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::Extensible;
+use crate::sinks::SinkPlan;
 
-/// A file with `topics` and `pipelines`.
+/// A file with `topics`, `pipelines` and `sinks`.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlanFile {
@@ -65,6 +66,10 @@ pub struct FilePlan {
     pub topics: Vec<DeclaredTopic>,
     /// In the order in which they must be applied.
     pub pipelines: Vec<PipelinePlan>,
+    /// They are applied after the pipelines.
+    #[serde(default)]
+    #[schema(required)]
+    pub sinks: Vec<SinkPlan>,
     pub warnings: Vec<String>,
 }
 

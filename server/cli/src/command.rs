@@ -3,7 +3,10 @@
 use std::pin::Pin;
 
 use crate::options::ClusterArgs;
-use crate::{acl, cluster, config, group, health, pipeline, quota, schema, token, topic, transaction, user, wasm};
+use crate::{
+    acl, cluster, config, connection, group, health, pipeline, quota, schema, sink, token, topic, transaction, user,
+    wasm,
+};
 
 /// A parsed command.
 #[derive(Debug)]
@@ -12,12 +15,14 @@ pub enum Command {
     Apply(pipeline::ApplyArgs),
     Cluster(cluster::Verb),
     Config(config::Verb),
+    Connection(connection::ConnectionArgs),
     Group(group::Verb),
     Health(health::HealthArgs),
     Pipeline(pipeline::PipelineArgs),
     Plan(pipeline::PlanArgs),
     Quota(quota::Verb),
     Schema(schema::SchemaArgs),
+    Sink(sink::SinkArgs),
     Token(token::TokenArgs),
     Topic(topic::Verb),
     Transaction(transaction::Verb),
@@ -33,12 +38,14 @@ impl Command {
             Command::Apply(args) => Box::pin(pipeline::apply(options, args)),
             Command::Cluster(verb) => Box::pin(cluster::run(options, verb)),
             Command::Config(verb) => Box::pin(config::run(options, verb)),
+            Command::Connection(args) => Box::pin(connection::run(options, args)),
             Command::Group(verb) => Box::pin(group::run(options, verb)),
             Command::Health(args) => Box::pin(health::run(options, args)),
             Command::Pipeline(args) => Box::pin(pipeline::run(options, args)),
             Command::Plan(args) => Box::pin(pipeline::plan(options, args)),
             Command::Quota(verb) => Box::pin(quota::run(options, verb)),
             Command::Schema(args) => Box::pin(schema::run(options, args)),
+            Command::Sink(args) => Box::pin(sink::run(options, args)),
             Command::Token(args) => Box::pin(token::run(options, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
             Command::Transaction(verb) => Box::pin(transaction::run(options, verb)),

@@ -242,6 +242,8 @@ pub struct BrokerSettings {
     pub plugin_call_time_max_ms: u64,
     /// `millstream.plugin.memory.max.bytes`.
     pub plugin_memory_max_bytes: u64,
+    /// `millstream.connections.file`.
+    pub connections_file: Option<String>,
     /// `millstream.memory.bytes`; `None` for a share of the machine's memory.
     pub memory_bytes: Option<usize>,
     /// `millstream.http.connections.max`; `None` for as many as the memory allows.
@@ -314,6 +316,9 @@ impl BrokerSettings {
             http_access_log: values.boolean("millstream.http.access.log")?,
             plugin_call_time_max_ms: values.count("millstream.plugin.call.time.max.ms")?,
             plugin_memory_max_bytes: values.count("millstream.plugin.memory.max.bytes")?,
+            connections_file: values
+                .text("millstream.connections.file")?
+                .filter(|path| !path.is_empty()),
             memory_bytes: optional_count(values, "millstream.memory.bytes")?,
             http_connections_max: optional_count(values, "millstream.http.connections.max")?,
             http_idle_max: limit(values, "millstream.http.connections.max.idle.ms")?

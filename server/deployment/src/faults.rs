@@ -3,6 +3,7 @@
 mod keys;
 mod repeats;
 mod shares;
+mod sinks;
 mod stages;
 mod times;
 mod upstream;
@@ -51,6 +52,10 @@ impl ProcessorStatus {
     /// The worst fault of a task, then the faults of the records. Each code occurs once.
     #[must_use]
     pub fn faults(&self, now: Timestamp) -> Vec<Fault> {
+        if self.deployed.deployment.is_sink() {
+            return self.sink_faults(now);
+        }
+
         let others = [
             (Allowance::WithoutValue, self.without_value()),
             (Allowance::Rejected, self.rejected()),
@@ -69,6 +74,10 @@ impl ProcessorStatus {
     /// The losses that are too few or too old for a fault, and the signs of a mistake that the processor cannot be sure of.
     #[must_use]
     pub fn warnings(&self, now: Timestamp) -> Vec<Fault> {
+        if self.deployed.deployment.is_sink() {
+            return self.sink_warnings(now);
+        }
+
         let signs = [
             (Allowance::Idle, self.halted_upstream()),
             (Allowance::Late, self.split_sessions()),

@@ -10,6 +10,7 @@
 //! __millstream_deployments
 //!   a processor             processor/NAME                                       JSON: Deployment
 //!   a pipeline              pipeline/NAME                                        JSON: StoredPipeline
+//!   a sink                  sink/NAME                                            JSON: Deployment
 //!   plugins of a topic      topic/NAME                                           JSON: TopicPlugins
 //!   redriven dead letters   redrive/NAME                                         JSON: RedriveProgress
 //!   history of an output    output/NAME                                          JSON: StoredHistory
@@ -32,6 +33,7 @@ use crate::allowance::Allowance;
 use crate::given_time;
 use crate::operation::Operation;
 use crate::pipeline::PipelineName;
+use crate::sink::Sink;
 use crate::stage::{DEDUPE_STORE, GROUPS_STORE, Stage, StateAction};
 use crate::string_encoded::{StringEncoded, optional_text, text, texts};
 use plugin::descriptor::Descriptor;
@@ -256,6 +258,9 @@ pub struct Deployment {
     /// Set if the processor belongs to a pipeline.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub stage: Option<Stage>,
+    /// Set if it is a sink. One without `reply` [has no output](Deployment::has_output), and `output` names its dead letters.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub sink: Option<Sink>,
 }
 
 /// The caller that has last deployed, replayed, rolled back or promoted a processor.
@@ -386,7 +391,10 @@ impl Deployment {
 
     /// The outputs, in the order of their indexes.
     pub fn outputs(&self) -> impl Iterator<Item = &TopicName> {
-        std::iter::once(&self.output).chain(&self.extra_outputs)
+        self.has_output()
+            .then_some(&self.output)
+            .into_iter()
+            .chain(&self.extra_outputs)
     }
 
     /// The inputs, each with the field that names it.
@@ -401,7 +409,8 @@ impl Deployment {
     pub fn written_topics(&self) -> impl Iterator<Item = (&'static str, &TopicName)> {
         let extra = self.extra_outputs.iter().map(|topic| ("extra_outputs", topic));
         let late = self.late_topic.iter().map(|topic| ("late_topic", topic));
-        std::iter::once(("output", &self.output)).chain(extra).chain(late)
+        let output = self.has_output().then_some(("output", &self.output));
+        output.into_iter().chain(extra).chain(late)
     }
 }
 
@@ -443,6 +452,8 @@ pub enum PluginsKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeploymentsKey {
     Processor(ProcessorName),
+    /// A release without sinks skips it, and so cannot run it as a processor.
+    Sink(ProcessorName),
     Pipeline(PipelineName),
     Topic(TopicName),
     Redrive(ProcessorName),
@@ -484,9 +495,19 @@ impl PluginsKey {
 
 impl DeploymentsKey {
     #[must_use]
+    pub fn of(name: &ProcessorName, deployment: &Deployment) -> Self {
+        if deployment.is_sink() {
+            DeploymentsKey::Sink(name.clone())
+        } else {
+            DeploymentsKey::Processor(name.clone())
+        }
+    }
+
+    #[must_use]
     pub fn encode(&self) -> Bytes {
         Bytes::from(match self {
             DeploymentsKey::Processor(name) => format!("processor/{name}"),
+            DeploymentsKey::Sink(name) => format!("sink/{name}"),
             DeploymentsKey::Pipeline(name) => format!("pipeline/{name}"),
             DeploymentsKey::Redrive(name) => format!("redrive/{name}"),
             DeploymentsKey::Output(name) => format!("output/{name}"),
@@ -500,6 +521,7 @@ impl DeploymentsKey {
         let key = std::str::from_utf8(key).map_err(|_| RecordError::Key)?;
         let decoded = match key.split_once('/') {
             Some(("processor", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Processor),
+            Some(("sink", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Sink),
             Some(("pipeline", name)) => PipelineName::new(name).ok().map(DeploymentsKey::Pipeline),
             Some(("redrive", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Redrive),
             Some(("topic", name)) => TopicName::new(name).ok().map(DeploymentsKey::Topic),
@@ -633,6 +655,7 @@ mod tests {
             limits: ModuleLimits::UNSET,
             owner: None,
             stage: None,
+            sink: None,
             first_partitions: None,
             first_offsets: Vec::new(),
             changelog_id: None,

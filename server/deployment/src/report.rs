@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::{ProcessorName, decode_value, encode_value};
 use crate::running::{TaskPhase, TaskStatus};
+use crate::sink::SinkProgress;
 use crate::stage::StageProgress;
 use crate::tally::Tally;
 
@@ -73,6 +74,8 @@ struct Stored {
     tally: Option<Vec<u64>>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     stage: Option<StageProgress>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    sink: Option<Box<SinkProgress>>,
     phase: TaskPhase,
 }
 
@@ -123,6 +126,7 @@ impl TaskReport {
             traps: status.traps,
             tally: Some(status.tally.numbers()),
             stage: status.stage,
+            sink: status.sink,
             phase: status.phase,
         })
     }
@@ -164,6 +168,7 @@ impl TaskReport {
                 .and_then(|it| Tally::from_numbers(it.into_iter()))
                 .unwrap_or_else(|| Tally::estimate(stored.processed, stored.late, stored.null_keys, stored.rejected)),
             stage: stored.stage,
+            sink: stored.sink,
             phase: stored.phase,
         };
         Some(TaskReport { assignment, status })

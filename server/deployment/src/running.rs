@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::operation::FieldError;
 use crate::records::{Deployment, ProcessorName};
 use crate::repeats::OutputHistory;
+use crate::sink::SinkProgress;
 use crate::stage::StageProgress;
 use crate::tally::Tally;
 use plugin::host::{Digest, ModuleError};
@@ -87,6 +88,8 @@ pub struct TaskStatus {
     pub tally: Tally,
     /// Set for the task of a pipeline once its state is restored.
     pub stage: Option<StageProgress>,
+    /// Likewise, for the task of a sink.
+    pub sink: Option<Box<SinkProgress>>,
     pub phase: TaskPhase,
 }
 
@@ -119,6 +122,7 @@ impl TaskStatus {
             traps: 0,
             tally: Tally::default(),
             stage: None,
+            sink: None,
             phase,
         }
     }

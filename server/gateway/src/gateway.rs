@@ -179,6 +179,7 @@ impl Shared {
         let has_acls = parts.client.authorizer().has_policy();
         let processors = Box::new(move || {
             let mut statuses = plugins.is_caught_up().then(|| plugins.statuses())?;
+            statuses.extend(plugins.reported_sink_statuses());
             // The overview needs no right to read any topic.
             statuses
                 .iter_mut()

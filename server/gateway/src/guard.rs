@@ -234,6 +234,7 @@ fn needs_plugins(route: &str) -> bool {
         "/api/v1/pipeline-preview",
         "/api/v1/pipelines",
         "/api/v1/processors",
+        "/api/v1/sinks",
         "/api/v1/stats/processors",
         "/api/v1/topics/{topic}/usage",
         "/api/v1/topics/{topic}/plugins",

@@ -8,6 +8,7 @@ mod figure;
 mod groups;
 mod plugins;
 mod route;
+mod sinks;
 mod transactions;
 
 use std::time::Instant;
@@ -99,6 +100,7 @@ impl Metrics {
         figures.extend(groups::figures(&gateway.monitor.blocking_stats(), now().millis()));
         figures.extend(transactions::figures(&gateway.monitor.blocking_stats()));
         figures.extend(plugins::figures(&gateway.plugins, &gateway.coders, gateway.node_id));
+        figures.extend(sinks::figures(&gateway.plugins, gateway.node_id));
         let (versions, skipped) = gateway.plugins.registry.counts();
         let help = "Versions in the schema registry, with the soft-deleted ones.";
         figures.push(Figure::gauge("millstream_schema_versions", help, versions as f64));

@@ -1,10 +1,11 @@
-//! The HTTP routes that manage and monitor the cluster, its topics, groups, accounts, processors and pipelines.
+//! The HTTP routes that manage and monitor the cluster, its topics, groups, accounts, processors, pipelines and sinks.
 //!
 //! They run on [`gateway`]'s server. They mostly wait for other nodes, so a release build optimises them for size.
 
 mod accounts;
 mod cluster;
 mod configs;
+mod connections;
 mod group_reset;
 mod groups;
 mod memory_use;
@@ -22,6 +23,7 @@ mod rejections;
 mod replicas;
 mod reprocessing;
 mod routes;
+mod sinks;
 mod stats;
 mod topic_plugin_trial;
 mod topic_plugins;

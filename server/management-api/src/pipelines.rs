@@ -54,7 +54,7 @@ impl FromRequestParts<Gateway> for NamedPipeline {
 
 /// The bytes as they came. The parser gives the line and column of a wrong encoding.
 pub(crate) struct PipelineBody {
-    body: SmallBody,
+    pub(crate) body: SmallBody,
     is_json: bool,
 }
 

@@ -158,6 +158,7 @@ impl ProcessorSpec<'_> {
             limits: self.limits()?,
             owner: None,
             stage: None,
+            sink: None,
             first_partitions: None,
             first_offsets: Vec::new(),
             changelog_id: None,

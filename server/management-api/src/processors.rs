@@ -184,6 +184,7 @@ pub(super) fn status_of(stored: Stored) -> StatusCode {
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller) -> Json<Processors> {
     let mut deployed = gateway.plugins.processors();
+    deployed.retain(|processor| !processor.deployment.is_sink());
     deployed.retain(|processor| gateway.allows(&context, Rule::Processor(Describe), processor.name.as_str()));
     let shown = deployed
         .iter()

@@ -8,6 +8,7 @@ use api::comparison::RowPreview;
 use axum::Json;
 use axum::extract::State;
 use client::{CallContext, Client};
+use deployment::ProcessorName;
 use deployment::running::{ProcessorStatus, TaskStatus};
 use gateway::bodies::SmallBody;
 use gateway::problem::Problem;
@@ -200,7 +201,17 @@ pub(crate) async fn redrive(
     NamedProcessor(name): NamedProcessor,
     body: SmallBody,
 ) -> Result<Json<Redriven>, Problem> {
-    let wanted: RedriveRequest = body.parse()?;
+    gateway.plugins.find(&name)?;
+    redrive_letters(&gateway, context, name, body.parse()?).await
+}
+
+/// For a processor or a sink.
+pub(crate) async fn redrive_letters(
+    gateway: &Gateway,
+    context: CallContext,
+    name: ProcessorName,
+    wanted: RedriveRequest,
+) -> Result<Json<Redriven>, Problem> {
     let options = RedriveOptions {
         limit: fields::limit(wanted.limit, LETTERS_MAX, LETTERS_MAX)?,
         skips_right_side: wanted.skip_right_side,

@@ -8,9 +8,9 @@ use utoipa::OpenApi;
 use crate::accounts::{acls, client_quotas, login, tokens, users, whoami};
 use crate::reprocessing::{comparison, replay, rollback, shadow};
 use crate::{
-    cluster, configs, group_reset, groups, memory_use, modules, pipelines, processor_logs, processor_state,
-    processor_status, processor_trial, processors, queues, rejections, replicas, stats, topic_plugin_trial,
-    topic_plugins, topic_usage, topics, transactions,
+    cluster, configs, connections, group_reset, groups, memory_use, modules, pipelines, processor_logs,
+    processor_state, processor_status, processor_trial, processors, queues, rejections, replicas, sinks, stats,
+    topic_plugin_trial, topic_plugins, topic_usage, topics, transactions,
 };
 
 gateway::documented_routes! {
@@ -93,6 +93,16 @@ gateway::documented_routes! {
     post "/api/v1/pipeline-plan" => pipelines::plan::plan_file, InBody;
     post "/api/v1/pipeline-preview" => pipelines::preview::preview, InBody;
     get "/api/v1/pipeline-schema" => pipelines::schema, Open;
+    get "/api/v1/sinks" => sinks::status::list, Filtered;
+    put "/api/v1/sinks/{name}" => sinks::apply, Processor(Alter);
+    delete "/api/v1/sinks/{name}" => sinks::delete, Processor(Alter);
+    get "/api/v1/sinks/{name}/status" => sinks::status::status, Processor(Describe);
+    post "/api/v1/sinks/{name}/pause" => sinks::pause, Processor(Alter);
+    post "/api/v1/sinks/{name}/resume" => sinks::resume, Processor(Alter);
+    post "/api/v1/sinks/{name}/skip" => sinks::skip, Processor(Alter);
+    post "/api/v1/sinks/{name}/redrive" => sinks::redrive, Processor(Alter);
+    get "/api/v1/connections" => connections::list, Filtered;
+    post "/api/v1/connections/{name}/check" => connections::check, Connection(Alter);
     get "/api/v1/topics/{topic}/plugins" => topic_plugins::describe, Topic(DescribeConfigs);
     put "/api/v1/topics/{topic}/plugins" => topic_plugins::bind, TopicPlugins;
     delete "/api/v1/topics/{topic}/plugins" => topic_plugins::unbind, TopicPlugins;

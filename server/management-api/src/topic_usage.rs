@@ -56,6 +56,10 @@ pub(crate) struct TopicProcessor {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pipeline: Option<String>,
+    /// Whether it is a sink.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(required = false)]
+    sink: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -163,6 +167,7 @@ fn processor(Deployed { name, deployment, .. }: &Deployed, topic: &TopicName) ->
         name: name.to_string(),
         role,
         pipeline: deployment.pipeline().map(str::to_owned),
+        sink: deployment.is_sink(),
     })
 }
 

@@ -94,6 +94,10 @@ pub(crate) enum Verb {
     Apply(cli::pipeline::ApplyArgs),
     /// Test, monitor, pause, replay and delete pipelines. `apply` creates and changes them.
     Pipeline(cli::pipeline::PipelineArgs),
+    /// Monitor, pause and delete sinks, and handle their failed records. `apply` creates and changes them.
+    Sink(cli::sink::SinkArgs),
+    /// List and check the outside systems that sinks can call.
+    Connection(cli::connection::ConnectionArgs),
     /// Build and test plugins for pipelines and topics, and manage single processors.
     Wasm(cli::wasm::WasmArgs),
     /// Print a shell completion script.

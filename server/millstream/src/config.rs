@@ -1,5 +1,6 @@
 //! Loads a node's configuration from its file, the environment and the command line.
 
+pub(crate) mod connections;
 pub(crate) mod controller_port;
 mod placeholders;
 pub(crate) mod worker;
@@ -20,6 +21,7 @@ use quorum::exchange::LOG_FOLDER;
 use storage::log_directory::META_PROPERTIES;
 use tracing::warn;
 
+use self::connections::{ConnectionArgs, ConnectionSource};
 use crate::protection::Protection;
 use crate::serve::taken_ports::DefaultListeners;
 
@@ -44,6 +46,8 @@ pub(crate) struct ServeArgs {
     /// Set a configuration key. Overrides the file and the environment.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<Setting>,
+    #[command(flatten)]
+    connections: ConnectionArgs,
 }
 
 /// A node's startup configuration.
@@ -58,6 +62,7 @@ pub(crate) struct NodeConfig {
     /// The keys given with `--set`.
     pub(crate) command_line_keys: Vec<String>,
     pub(crate) default_listeners: DefaultListeners,
+    pub(crate) connections: ConnectionSource,
 }
 
 impl NodeConfig {
@@ -65,6 +70,7 @@ impl NodeConfig {
         args.config = args.config.or(args.config_file.take());
         let properties = merge_sources(&args)?;
         let default_listeners = DefaultListeners::of_node(properties.values());
+        let given_values = properties.values().clone();
         let explained = |error| blame_quotes(&properties, error);
         let mut loaded = properties.clone().load().map_err(explained)?;
         for notice in &loaded.notices {
@@ -96,6 +102,7 @@ impl NodeConfig {
         let security = SecuritySettings::resolve(&loaded.configs, &settings)?;
         Ok(NodeConfig {
             protection: Arc::new(Protection::load(security, &settings)?),
+            connections: ConnectionSource::load(&args.connections, &settings, &given_values)?,
             static_configs: loaded.configs.static_values,
             settings,
             data_directory,
@@ -289,6 +296,7 @@ mod tests {
                 config_file: None,
                 data_dir: Some(temporary.path().join("data")),
                 settings: Vec::new(),
+                connections: ConnectionArgs::default(),
             });
             format!("{:#}", loaded.err().unwrap())
         };

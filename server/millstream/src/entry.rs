@@ -69,6 +69,8 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Plan(args) => Command::Plan(args),
             Verb::Apply(args) => Command::Apply(args),
             Verb::Pipeline(args) => Command::Pipeline(args),
+            Verb::Sink(args) => Command::Sink(args),
+            Verb::Connection(args) => Command::Connection(args),
             Verb::Wasm(args) => Command::Wasm(args),
             Verb::Health(args) => Command::Health(args),
             Verb::Serve(_) | Verb::Demo(_) | Verb::Worker(_) | Verb::Log(_) => {

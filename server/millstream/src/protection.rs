@@ -28,7 +28,7 @@ use tracing::{info, warn};
 use crate::dynamic_configs::DynamicConfigs;
 use token_keys::TokenKeys;
 
-const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 const ACLS_REMEDY: &str = "Set authorizer.class.name and super.users on that broker as on the others, and restart it. If the \
     cluster is meant to be open, delete the ACLs while its nodes have an authorizer.";
 const LEASE_REMEDY: &str = "Check its connection to the controllers and the free space for its metadata log. Without a quorum, \

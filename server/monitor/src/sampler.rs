@@ -33,7 +33,7 @@ const IDLE_PAUSE_FACTOR: u32 = 50;
 const WATCHED_PAUSE_FACTOR: u32 = 10;
 const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Returns the status of all processors, or `None` while the node does not know them yet.
+/// Returns the status of all processors and sinks, or `None` while the node does not know them yet.
 pub type ProcessorSource = Box<dyn Fn() -> Option<Vec<ProcessorStatus>> + Send + Sync>;
 
 /// Adds to a sample what only this node knows.

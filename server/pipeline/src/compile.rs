@@ -341,6 +341,7 @@ impl Draft {
                 allow: pipeline.allow.clone(),
                 owner: None,
                 stage: None,
+                sink: None,
             },
             stage: Stage {
                 pipeline: pipeline.name.clone(),

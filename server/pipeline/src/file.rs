@@ -1,4 +1,4 @@
-//! The file that describes topics and pipelines.
+//! The file that describes topics, pipelines and sinks.
 //!
 //! Reading it checks everything that needs neither a module nor a cluster. It reports all errors that do not follow from
 //! another one, each with its line and column.
@@ -15,6 +15,7 @@ mod reader;
 pub(crate) mod rules;
 pub mod script;
 mod secrets;
+mod sink;
 mod source;
 mod step;
 pub(crate) mod summary;
@@ -33,6 +34,7 @@ use self::chain::{Body, Located, MaxFuture, Step};
 use self::reader::Reader;
 
 pub use self::error::FileError;
+pub use self::sink::Sink;
 pub use deployment::pipeline::NAME_LENGTH_MAX;
 
 /// The JSON Schema of a file, for editors.
@@ -40,7 +42,7 @@ pub const SCHEMA: &str = include_str!("../../../openapi/pipelines.schema.json");
 
 /// The largest file. Aliases may repeat as much again.
 pub const FILE_BYTES_MAX: usize = 256 << 10;
-/// The most pipelines in a file.
+/// The most pipelines in a file, and the most sinks.
 pub const PIPELINES_MAX: usize = 100;
 /// The most topics that a file declares, and the most schemas.
 pub const TOPICS_MAX: usize = 1000;
@@ -61,6 +63,7 @@ pub struct File {
     /// Each subject, and the path of its schema relative to the file.
     pub schemas: Vec<(String, String)>,
     pub pipelines: Vec<Pipeline>,
+    pub sinks: Vec<Sink>,
 }
 
 /// A topic that the file declares.

@@ -16,6 +16,7 @@ mod pipelines;
 pub(crate) mod releases;
 mod reprocessing;
 mod shadow;
+mod sinks;
 mod start;
 mod topic_ids;
 mod topics;
@@ -45,9 +46,10 @@ pub(crate) use bindings::check_takes_validator;
 pub use deploying::Omitted;
 pub(crate) use deploying::check_parameters;
 pub(crate) use pipelines::TABLE_REPLAYS_MAX;
-pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, TopicChange};
+pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, SinkPlan, TopicChange};
 pub use reprocessing::ShadowChanges;
 pub use shadow::Shadow;
+pub use sinks::SinkText;
 pub(crate) use topic_ids::store_new_topic_ids;
 pub use topics::check_time;
 pub(crate) use transactional::{Copies, check_transactions};
@@ -139,7 +141,11 @@ impl<'a> Writer<'a> {
         name: &ProcessorName,
         deployment: Option<&Deployment>,
     ) -> Result<(), Error> {
-        let key = DeploymentsKey::Processor(name.clone()).encode();
+        let current = self.plugins.processor(name).map(|deployed| deployed.deployment);
+        let key = match deployment.or(current.as_deref()) {
+            Some(deployment) => DeploymentsKey::of(name, deployment).encode(),
+            None => DeploymentsKey::Processor(name.clone()).encode(),
+        };
         self.write_deployments(vec![(key, deployment.map(encode_value))]).await
     }
 

@@ -53,6 +53,17 @@ pub(crate) fn check(
     known.map_or(Ok(()), |known| check_state(&known.deployment, deployment))
 }
 
+/// Checks that the topics of a sink fit those of the others.
+pub(crate) fn check_sink(
+    name: &ProcessorName,
+    sink: &Deployment,
+    deployed: &[Deployed],
+) -> Result<(), DeploymentError> {
+    check_topics(name, sink, deployed)?;
+    check_no_paced_join(name, sink, deployed)?;
+    check_no_loop(name, sink, deployed)
+}
+
 /// The stream-table join of a pipeline takes its two sides in the order of their times. Behind another processor, that order is
 /// the one in which its tasks happen to write.
 fn check_no_paced_join(
@@ -394,6 +405,7 @@ mod tests {
             limits: plugin::ModuleLimits::UNSET,
             owner: None,
             stage: None,
+            sink: None,
             first_partitions: None,
             first_offsets: Vec::new(),
             changelog_id: None,

@@ -253,11 +253,11 @@ impl State {
     ) -> Result<(), deployment::records::RecordError> {
         let key = DeploymentsKey::decode(record.key.as_deref().unwrap_or_default())?;
         match (key, &record.value) {
-            (DeploymentsKey::Processor(name), None) => {
+            (DeploymentsKey::Processor(name) | DeploymentsKey::Sink(name), None) => {
                 info!(plugin = %name, "processor deleted");
                 self.processors.remove(&name);
             }
-            (DeploymentsKey::Processor(name), Some(value)) => {
+            (DeploymentsKey::Processor(name) | DeploymentsKey::Sink(name), Some(value)) => {
                 let deployment: Arc<Deployment> = Arc::new(decode_value(value)?);
                 info!(plugin = %name, version = deployment.version, paused = deployment.paused, "processor deployed");
                 let deployed = Deployed {

@@ -42,7 +42,12 @@ impl Plugins {
             let is_explained = |fault: &Fault| fault.impact == Impact::Delayed && self.worker_fault().is_some();
             let shown = faults.into_iter().filter(|fault| is_reporter && !is_explained(fault));
             found.extend(shown.map(|fault| {
-                let detail = format!("Processor {} {}. {}", deployed.name, fault.condition, fault.detail);
+                let noun = if deployed.deployment.is_sink() {
+                    "Sink"
+                } else {
+                    "Processor"
+                };
+                let detail = format!("{noun} {} {}. {}", deployed.name, fault.condition, fault.detail);
                 Fault::of_cluster(FaultCode::ProcessorFault, detail, fault.remedy).caused_by(&[id])
             }));
         }
@@ -55,6 +60,15 @@ impl Plugins {
             let detail = format!("Pipeline {} {}. {}", pipeline.name, fault.condition, fault.detail);
 
             Some(Fault::of_cluster(FaultCode::ProcessorFault, detail, fault.remedy).caused_by(&[id]))
+        }));
+        found.extend(self.connections.failure().map(|failure| {
+            let detail = format!("Node {id} cannot read its connections again, and keeps the earlier ones: {failure}.");
+            Fault::of_cluster(
+                FaultCode::InvalidConnections,
+                detail,
+                "Correct the file of millstream.connections.file.",
+            )
+            .caused_by(&[id])
         }));
         found.extend(self.unenforced_validators());
         found
@@ -99,10 +113,9 @@ impl Plugins {
         let (status, now) = (self.status_of(processor.deployed.clone()), client::clock::now());
         let faults = status.faults(now);
         let mut logged = processor.logged_faults.lock().unwrap_or_else(PoisonError::into_inner);
-        for fault in faults
-            .iter()
-            .filter(|fault| fault.impact == Impact::Degraded && !logged.contains(&fault.code))
-        {
+        for fault in faults.iter().filter(|fault| {
+            !status.deployed.deployment.is_sink() && fault.impact == Impact::Degraded && !logged.contains(&fault.code)
+        }) {
             warn!(plugin = %status.deployed.name, fault = fault.code.name(), detail = fault.detail, "processor gives incomplete results");
             let message = format!("the processor {}. {} {}", fault.condition, fault.detail, fault.remedy);
             // By this field, the merged log takes the entry from only one broker.

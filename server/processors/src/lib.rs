@@ -1,4 +1,4 @@
-//! Modules, deployments, pipelines, the tasks that run them, dead letters and topic plugins.
+//! Modules, deployments, pipelines, sinks, the tasks that run them, dead letters and topic plugins.
 //!
 //! The crate reaches its cluster only through [`client`] and a [`deployment::placement::Placement`].
 //!
@@ -15,6 +15,7 @@ mod changelog_replicas;
 mod changes;
 mod check;
 pub mod coders;
+pub mod connections;
 mod counter;
 pub mod dead_letters;
 mod deployments;
@@ -34,6 +35,7 @@ mod reports;
 mod runtime;
 mod schema_use;
 mod scripts;
+mod sinks;
 mod tasks;
 mod topic_limits;
 mod trials;
@@ -42,8 +44,8 @@ mod worker;
 mod written;
 
 pub use changes::{
-    FilePlan, Omitted, PipelineFile, PipelineText, Plan, PlanAction, Shadow, ShadowChanges, Stored, TopicChange,
-    check_time,
+    FilePlan, Omitted, PipelineFile, PipelineText, Plan, PlanAction, Shadow, ShadowChanges, SinkPlan, SinkText, Stored,
+    TopicChange, check_time,
 };
 pub use error::{Error, Refusal, blocking};
 pub use plugins::Plugins;

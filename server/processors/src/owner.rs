@@ -2,9 +2,10 @@
 
 use client::{CallContext, Client};
 use deployment::records::Owner;
+use deployment::sink::stand_in_topic;
 use deployment::{Deployment, ProcessorName};
 use model::TopicName;
-use security::Operation::{self, Create, Describe, Read, Write};
+use security::Operation::{self, Alter, Create, Describe, Read, Write};
 use security::{Denial, Interface, Principal, Resource};
 
 use crate::error::Error;
@@ -65,6 +66,9 @@ impl<'a> Adoption<'a> {
         if let Some(topic) = topic_of_subject(deployment) {
             self.need(Describe, topic, None);
         }
+        if let Some(topic) = topic_of_connection(deployment) {
+            self.need(Alter, &topic, None);
+        }
     }
 
     /// Returns whether the caller has the right. A pipeline's internal topics are named by their `prefix`.
@@ -115,6 +119,9 @@ pub(crate) fn check_rights(
     if let Some(topic) = topic_of_subject(deployment) {
         client.authorizer().check(owner, Describe, Resource::Topic(topic))?;
     }
+    if let Some(topic) = topic_of_connection(deployment) {
+        client.authorizer().check(owner, Alter, Resource::Topic(&topic))?;
+    }
     let written = written_topics(name, deployment);
     written
         .iter()
@@ -125,6 +132,10 @@ pub(crate) fn check_rights(
 fn topic_of_subject(deployment: &Deployment) -> Option<&str> {
     let topic = schemas::store::topic_of(&deployment.output_schema.as_ref()?.subject);
     (topic != deployment.output.as_str()).then_some(topic)
+}
+
+fn topic_of_connection(deployment: &Deployment) -> Option<String> {
+    Some(stand_in_topic(&deployment.sink.as_ref()?.http.connection))
 }
 
 fn read_topics(name: &ProcessorName, deployment: &Deployment) -> Vec<TopicName> {

@@ -21,6 +21,7 @@ use streams::Plugin;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::check::{self, instance_settings};
+use crate::connections::Connections;
 use crate::deployments::Deployments;
 use crate::error::{Error, blocking};
 use crate::layout_watch::known_topics;
@@ -43,6 +44,7 @@ pub struct Plugins {
     pub(crate) board: Arc<TaskBoard>,
     pub(crate) reports: Arc<Reports>,
     pub registry: Arc<registry::Registry>,
+    pub connections: Arc<Connections>,
     /// This node makes one change at a time, and has one task for a change that outlives its request.
     pub(crate) changes: Arc<Mutex<()>>,
     pub(crate) detached: Arc<Mutex<()>>,
@@ -212,7 +214,7 @@ impl Plugins {
         self.board.query(name, partition, query).await
     }
 
-    /// All processors, sorted by name.
+    /// All processors and sinks, sorted by name. They share their names, because each has topics that are named after it.
     pub fn processors(&self) -> Vec<Deployed> {
         let processors = self.deployments.processors().into_iter();
         processors.map(|processor| processor.deployed).collect()
@@ -222,9 +224,10 @@ impl Plugins {
         self.deployments.processor(name).map(|processor| processor.deployed)
     }
 
-    /// Like [`Plugins::processor`], for a request that names it.
+    /// Like [`Plugins::processor`], for a request that names it. It finds no sink.
     pub fn find(&self, name: &ProcessorName) -> Result<Deployed, Error> {
-        self.processor(name).ok_or_else(|| Error::unknown_processor(name))
+        let found = self.processor(name).filter(|deployed| !deployed.deployment.is_sink());
+        found.ok_or_else(|| Error::unknown_processor(name))
     }
 
     /// Like `status`, with that of the processors upstream.
@@ -242,7 +245,7 @@ impl Plugins {
             let read = Vec::from_iter(reader.inputs().chain(reader.lookup_topics()));
             let writes_input = |other: &mut Deployed| read.iter().any(|topic| other.deployment.writes_to(topic));
             for source in others.extract_if(.., writes_input) {
-                upstream.extend(self.status(&source.name));
+                upstream.push(self.status_of(source.clone()));
                 readers.push_back(source.deployment);
             }
         }
@@ -251,11 +254,15 @@ impl Plugins {
 
     /// The status of every processor, sorted by name.
     pub fn statuses(&self) -> Vec<ProcessorStatus> {
-        self.processors().into_iter().map(|it| self.status_of(it)).collect()
+        let processors = self
+            .processors()
+            .into_iter()
+            .filter(|deployed| !deployed.deployment.is_sink());
+        processors.map(|deployed| self.status_of(deployed)).collect()
     }
 
     pub fn status(&self, name: &ProcessorName) -> Option<ProcessorStatus> {
-        Some(self.status_of(self.processor(name)?))
+        Some(self.status_of(self.find(name).ok()?))
     }
 
     /// The stored histories by topic. `None` for a topic that has been deleted since, unless it is still a processor's output.
@@ -267,6 +274,7 @@ impl Plugins {
     }
 
     pub fn logs(&self, name: &ProcessorName) -> Option<Arc<Logs>> {
+        self.find(name).ok()?;
         let processor = self.deployments.processor(name)?;
         self.examine(&processor);
         Some(processor.logs)

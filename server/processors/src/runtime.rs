@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 
 use crate::changelog_replicas;
 use crate::changes::store_new_topic_ids;
+use crate::connections::Connections;
 use crate::deployments::Deployments;
 use crate::layout_watch::known_topics;
 use crate::modules::Modules;
@@ -41,6 +42,7 @@ pub struct RuntimeParts {
     pub metadata_directory: Option<PathBuf>,
     /// The schema registry of a worker's cluster.
     pub remote_registry: Option<Remote>,
+    pub connections: Arc<Connections>,
 }
 
 /// The plugin runtime of a running node.
@@ -61,6 +63,7 @@ impl Runtime {
             data_directory,
             metadata_directory,
             remote_registry,
+            connections,
         } = parts;
         let registry = Registry::new(
             client.clone(),
@@ -120,6 +123,7 @@ impl Runtime {
             board,
             reports,
             registry,
+            connections,
         });
         if plugins.placement.is_worker() {
             followers.spawn(store_new_topic_ids(plugins.clone()));

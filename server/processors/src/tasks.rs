@@ -19,10 +19,13 @@
 //!
 //! In a pipeline, `stage` trims the repartition topic and makes a writer wait that is far ahead. `pace` keeps the writers on one
 //! node in step, so that readers need not fetch their records twice. `tables` holds the lookup tables.
+//!
+//! A sink has a run of its own in `sink`, because it must read on while its requests are under way.
 
 mod answers;
 mod board;
 mod changelog;
+mod changelog_topic;
 mod closing;
 mod commit;
 mod conversion;
@@ -45,6 +48,7 @@ mod refused_rows;
 mod restore;
 mod rows;
 mod run;
+mod sink;
 mod stage;
 mod step_size;
 mod supervisor;

@@ -37,6 +37,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::connections::Connections;
 use crate::layout_watch::await_layout;
 use crate::plugins::Plugins;
 use crate::runtime::{Runtime, RuntimeParts};
@@ -150,6 +151,7 @@ impl Worker {
         host: Arc<dyn Host>,
         data_directory: PathBuf,
         remote_registry: Option<registry::Remote>,
+        connections: Arc<Connections>,
     ) -> Runtime {
         let runtime = Runtime::start(RuntimeParts {
             client: self.client.clone(),
@@ -159,6 +161,7 @@ impl Worker {
             data_directory,
             metadata_directory: None,
             remote_registry,
+            connections,
         });
         self.plugins.get_or_init(|| runtime.plugins());
         runtime

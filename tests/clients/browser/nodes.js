@@ -8,9 +8,9 @@ import { createInterface } from "node:readline";
 const TARGET = process.env.CARGO_TARGET_DIR ?? join(import.meta.dirname, "../../../target");
 export const BINARY = process.env.MILLSTREAM || join(TARGET, "release/millstream");
 
-/** Calls `body` with the base URL of node 1, and with functions that kill and start a node. */
-export function withCluster(count, body) {
-  return withNodes(String(count), body);
+/** Calls `body` with the base URL of node 1, and with functions that kill and start a node. A setting is `KEY=VALUE`. */
+export function withCluster(count, body, settings = []) {
+  return withNodes(String(count), body, settings);
 }
 
 /** One node with ACLs and single sign-on. The password of its super user `admin` is `admin-password`. */
@@ -18,8 +18,8 @@ export function withSecuredNode(body) {
   return withNodes("secured", body);
 }
 
-async function withNodes(kind, body) {
-  const child = spawn(join(import.meta.dirname, "../../python"), [join(import.meta.dirname, "nodes.py"), kind], { stdio: ["pipe", "pipe", "inherit"] });
+async function withNodes(kind, body, settings = []) {
+  const child = spawn(join(import.meta.dirname, "../../python"), [join(import.meta.dirname, "nodes.py"), kind, ...settings], { stdio: ["pipe", "pipe", "inherit"] });
   const exited = once(child, "exit");
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const reply = async () => (await lines.next()).value ?? assert.fail("nodes.py ended early");

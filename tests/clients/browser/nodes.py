@@ -1,4 +1,4 @@
-"""Runs a cluster for nodes.js until standard input closes: nodes.py COUNT|secured
+"""Runs a cluster for nodes.js until standard input closes: nodes.py COUNT|secured [KEY=VALUE...]
 
 Prints the HTTP address of node 1. Then reads lines such as `kill 3` and `start 3`, and prints `done` after each.
 """
@@ -24,7 +24,7 @@ SETTINGS = {
     "transaction.state.log.num.partitions": "3",
 }
 
-with Cluster(SETTINGS) as cluster:
+with Cluster(SETTINGS | dict(setting.split("=", 1) for setting in sys.argv[2:])) as cluster:
     if sys.argv[1] == "secured":
         cluster.settings |= SECURED | Provider(cluster.directory).settings()
         cluster.add(1, COMBINED).start()

@@ -5,14 +5,17 @@ import http.client
 import json
 
 from tests.clients.http import corpus, routes, samples
-from tests.clients.http.api import call, case, own_node, write
+from tests.clients.http.api import call, case, write
 from tests.clients.http.plugin_files import upload
 from tests.clients.http.registry import ask, register
 from tests.clients.http.samples import ACTIVE_GROUP, GROUP, PROCESSOR, SUBJECT, TOPIC
+from tests.clients.http.sink_cases import node_with_connection
 from tests.harness.cluster import PANIC
+from tests.harness.receiver import Receiver
 
 FINDINGS_PER_ROUTE_MAX = 4
 CONSUMER, PIPELINE, QUEUE = "sample-consumer", "sample-pipeline", "sample-queue"
+SINK = "sample-sink"
 
 
 def get(path):
@@ -29,6 +32,7 @@ def create_resources():
     spec["window"] = {"type": "tumbling", "size_ms": 1, "grace_ms": 0}
     call("PUT", f"/api/v1/processors/{PROCESSOR}", spec, ok=201)
     call("PUT", f"/api/v1/pipelines/{PIPELINE}", samples.PIPELINE, ok=201)
+    call("PUT", f"/api/v1/sinks/{SINK}", samples.SINK, ok=201)
     call("POST", f"/api/v1/groups/{ACTIVE_GROUP}/consumers/{CONSUMER}/poll", {"topics": [TOPIC], "limit": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}", {"name": CONSUMER, "consumer.request.timeout.ms": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}/instances/{CONSUMER}/assignments", {"partitions": [samples.PARTITION]}, ok=204)
@@ -43,6 +47,7 @@ def create_resources():
         "configs": "retention.ms", "broker-configs": "log.retention.ms", "clusters": cluster["id"], "pipelines": PIPELINE,
         "brokers": cluster["controller"], "replicas": cluster["controller"], "voters": cluster["controller"],
         "subjects": SUBJECT, "config": SUBJECT, "mode": SUBJECT, "versions": 1, "ids": schema["id"], "guids": schema["guid"],
+        "sinks": SINK, "connections": "crm",
     }  # fmt: skip
 
 
@@ -54,6 +59,7 @@ def stored_state():
         "modules": get("modules"),
         "schemas": get("topics/_schemas/records?value_format=text&limit=1000")["records"],
         "processors": [(it["name"], it["version"], it["state"] == "paused") for it in get("processors")["processors"]],
+        "sinks": [(sink["name"], sink["version"], sink["state"] == "paused") for sink in get("sinks")["sinks"]],
     }
 
 
@@ -88,7 +94,7 @@ def findings_of(requests, must_fail):
 @contextlib.contextmanager
 def node_with_resources():
     """Yields the names and a list for findings. Afterwards the node must still work, and stop cleanly."""
-    with own_node() as node:
+    with Receiver() as receiver, node_with_connection(receiver.url) as node:
         findings = []
         try:
             yield create_resources(), findings

@@ -39,6 +39,9 @@ class Writer:
     def commit(self):
         self._producer.commit_transaction(WAIT_SECONDS)
 
+    def abort(self) -> None:
+        self._producer.abort_transaction(WAIT_SECONDS)
+
     def write(self, records):
         self.begin(records)
         self.commit()

@@ -284,6 +284,43 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/connections": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List this node's connections */
+        get: operations["list_connections"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/connections/{name}/check": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Check that this node can connect
+         * @description It connects and verifies the certificate. It sends no request, so it does not try the credentials.
+         */
+        post: operations["check_connection"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/groups": {
         parameters: {
             query?: never;
@@ -561,7 +598,7 @@ export interface paths {
         /**
          * Plan a file of pipelines
          * @description Changes nothing. A pipeline may read a topic that the file declares, or that another of its pipelines creates. To carry out the
-         *     plan, upload the modules, register the schemas, change the topics, and apply each pipeline.
+         *     plan, upload the modules, register the schemas, change the topics, and apply each pipeline and then each sink.
          */
         post: operations["plan_pipeline_file"];
         delete?: never;
@@ -1193,6 +1230,150 @@ export interface paths {
          * @description Keys that the request omits stay as they are.
          */
         patch: operations["alter_quotas"];
+        trace?: never;
+    };
+    "/api/v1/sinks": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List sinks */
+        get: operations["list_sinks"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sinks/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Apply a sink
+         * @description The body is one sink, with `from` at its top level. A new one needs `start` if its topic has records. An existing one keeps its
+         *     position, and a paused one stays paused. After an error, repeat the request.
+         */
+        put: operations["apply_sink"];
+        post?: never;
+        /**
+         * Delete a sink
+         * @description Also deletes its position. Its dead letters and its results are kept.
+         */
+        delete: operations["delete_sink"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sinks/{name}/pause": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Pause a sink
+         * @description Its position is kept. A request in flight gets two more seconds, and is otherwise repeated after the pause.
+         */
+        post: operations["pause_sink"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sinks/{name}/redrive": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Redrive a sink's dead letters
+         * @description Copies them to the end of the input topic. Other sinks and pipelines ignore the copies, but consumers of that topic receive them.
+         *     Repeat the request while `remaining` is above zero. A copy that is rejected again is held until the sink is changed or resumed.
+         */
+        post: operations["redrive_sink"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sinks/{name}/resume": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Resume a sink
+         * @description Also restarts tasks that have stopped, and ends the wait for a retry.
+         */
+        post: operations["resume_sink"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sinks/{name}/skip": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Give up on the record that holds a sink up
+         * @description The first unfinished record of a partition becomes a dead letter. If retention has deleted it, the sink goes on with the first
+         *     record that is left.
+         */
+        post: operations["skip_sink_record"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sinks/{name}/status": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get a sink's status
+         * @description The counts of a task on another broker are about a second old.
+         */
+        get: operations["sink_status"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
         trace?: never;
     };
     "/api/v1/stats/groups": {
@@ -2737,7 +2918,7 @@ export interface components {
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
              *     `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
-             *     `ignored_remote_storage`, `processor_fault` or `worker_disconnected`.
+             *     `ignored_remote_storage`, `invalid_connections`, `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -2901,6 +3082,26 @@ export interface components {
         /** @description A topic's configuration. */
         Configs: {
             configs: components["schemas"]["Config"][];
+        };
+        /** @description An outside system that sinks can call. It shows no value that may be a secret. */
+        Connection: {
+            /** @description The names of its headers. */
+            headers: string[];
+            name: string;
+            /** @description The scheme, the host and the port of its URL. */
+            origin: string;
+            /** @description How many signatures each request has. */
+            secrets: number;
+        };
+        /** @description Whether this node can connect. */
+        ConnectionCheck: {
+            /** Format: int64 */
+            duration_ms: number;
+            origin: string;
+        };
+        /** @description The connections of this node that the caller may describe, sorted by name. */
+        Connections: {
+            connections: components["schemas"]["Connection"][];
         };
         /** @description What to commit. */
         ConsumerCommit: {
@@ -3143,7 +3344,7 @@ export interface components {
         /** @description Something that needs an operator's attention. */
         Fault: {
             /**
-             * @description A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
+             * @description A code of `/api/v1/cluster/health` or of the `faults` of a processor or a sink, or `disk_filling`, `group_beyond_end`,
              *     `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting`, `processor_retrying`,
              *     `queue_missed_records` or `queues_behind`.
              */
@@ -3167,6 +3368,8 @@ export interface components {
         FilePlan: {
             /** @description In the order in which they must be applied. */
             pipelines: components["schemas"]["PipelinePlan"][];
+            /** @description They are applied after the pipelines. */
+            sinks: components["schemas"]["SinkPlan"][];
             /** @description The declared topics that must be created or changed first. */
             topics: components["schemas"]["DeclaredTopic"][];
             warnings: string[];
@@ -4077,7 +4280,7 @@ export interface components {
             /** @description The zero-based index of the record in the request, or among the records for `topic`. */
             index: number;
         };
-        /** @description A file with `topics` and `pipelines`. */
+        /** @description A file with `topics`, `pipelines` and `sinks`. */
         PlanFile: {
             /** @description The SHA-256 for each path of a module in the text. */
             modules?: {
@@ -5503,6 +5706,150 @@ export interface components {
             /** @description The SHA-256 of an uploaded module. */
             module?: string | null;
         };
+        /** @description One request. */
+        SinkAttempt: {
+            /**
+             * @description The first 512 bytes of the response, with the connection's secrets hidden. Null unless the caller may use the connection and
+             *     read the input.
+             */
+            answer: string | null;
+            /** Format: int64 */
+            duration_ms: number;
+            /** @description Why there is no status. */
+            error: string | null;
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            /** Format: int32 */
+            status: number | null;
+            success: boolean;
+            /**
+             * Format: int64
+             * @description When it ended, in milliseconds since the Unix epoch.
+             */
+            time_ms: number;
+        };
+        /** @description The settings of `http`, with their defaults. */
+        SinkHttp: {
+            /** Format: int32 */
+            concurrency: number;
+            /** Format: int64 */
+            give_up_after_ms: number;
+            method: string;
+            parameters: {
+                [key: string]: string;
+            };
+            path: string;
+            /** @description The field that gets the response. */
+            reply_as: string | null;
+            /** Format: int64 */
+            timeout_ms: number;
+        };
+        /** @description What applying a sink does. */
+        SinkPlan: {
+            action: ("create" | "update" | "replay" | "none") & Record<string, never>;
+            changes: string[];
+            create_topics: components["schemas"]["PlannedTopic"][];
+            name: string;
+            /** @description Where it begins, or has begun. */
+            start: string;
+            /**
+             * Format: int64
+             * @description The version afterwards.
+             */
+            version: number;
+            warnings: string[];
+        };
+        /** @description The status of a sink. */
+        SinkStatus: components["schemas"]["SinkSummary"] & {
+            /** @description The latest 10 successes and the latest 10 failures, newest first. A task remembers three of each until it restarts. */
+            attempts: components["schemas"]["SinkAttempt"][];
+            dead_letter_topic: string;
+            /** @description The reasons why records are not delivered, or soon may be lost. */
+            faults: components["schemas"]["ProcessorFault"][];
+            http: components["schemas"]["SinkHttp"];
+            /** @description The user as whom it runs, such as `User:ada`. Null if it was applied without a login. */
+            owner: string | null;
+            /** @description Sorted by partition. */
+            tasks: components["schemas"]["SinkTask"][];
+            warnings: components["schemas"]["ProcessorFault"][];
+        };
+        /** @description A sink. Its counts are those of its last commits. */
+        SinkSummary: {
+            connection: string;
+            /** Format: int64 */
+            delivered: number;
+            from: string;
+            /**
+             * Format: int64
+             * @description The offsets that are not finished, or null if that is unknown. At 0, each record that was written before the request is
+             *     delivered or a dead letter.
+             */
+            lag: number | null;
+            name: string;
+            /**
+             * Format: int64
+             * @description The records that became dead letters.
+             */
+            rejected: number;
+            /** @description `backing_off` while requests fail and no record finishes. */
+            state: components["schemas"]["ProcessorState"];
+            /** @description The topic for the results of `reply`. */
+            to: string | null;
+            /**
+             * Format: int64
+             * @description It starts at 1, and increases with each change and each resume.
+             */
+            version: number;
+        };
+        /** @description A task, which delivers one partition. */
+        SinkTask: {
+            /** Format: int32 */
+            broker: number;
+            /**
+             * Format: int32
+             * @description The most requests that it allows itself now.
+             */
+            concurrency: number;
+            /**
+             * Format: int32
+             * @description Those among them that have failed.
+             */
+            failing: number;
+            /** Format: int64 */
+            lag: number | null;
+            /** Format: int32 */
+            partition: number;
+            /**
+             * Format: int64
+             * @description The first offset that is not finished. Null until the task has started.
+             */
+            position: number | null;
+            state: components["schemas"]["TaskState"];
+            /**
+             * Format: int32
+             * @description The records that it holds, at most 1,000.
+             */
+            waiting: number;
+        };
+        /** @description All sinks, sorted by name. */
+        Sinks: {
+            sinks: components["schemas"]["SinkSummary"][];
+        };
+        /** @description Which record to give up on. */
+        SkipRecord: {
+            /**
+             * Format: int64
+             * @description The request is refused if the partition's first unfinished record has another offset. That makes it safe to repeat.
+             */
+            offset?: number | null;
+            /**
+             * Format: int32
+             * @description It can be left out if only one partition is held up.
+             */
+            partition?: number | null;
+        };
         /** @description A bad item. */
         SkippedItem: {
             code: string;
@@ -5517,6 +5864,13 @@ export interface components {
              * @description The line in which it begins, from 1.
              */
             line: number;
+        };
+        /** @description The record that the sink gives up on. */
+        SkippedRecord: {
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
         };
         /** @description Input records that are counted but do not become dead letters. */
         SkippedRows: {
@@ -5575,7 +5929,7 @@ export interface components {
         /** @description What an event or a fault is about. */
         Subject: {
             /** @enum {string} */
-            kind: "cluster" | "broker" | "topic" | "group" | "processor";
+            kind: "cluster" | "broker" | "topic" | "group" | "processor" | "sink";
             /** @description The name, or a broker's id. Empty for the cluster. */
             name: string;
         };
@@ -5828,6 +6182,8 @@ export interface components {
             pipeline?: string;
             /** @enum {string} */
             role: "input" | "output" | "dead_letter" | "changelog" | "lookup";
+            /** @description Whether it is a sink. */
+            sink?: boolean;
         };
         /** @description A share group that reads the topic. */
         TopicQueue: {
@@ -5881,7 +6237,7 @@ export interface components {
             partitions: number;
             /** @description The pipeline of which it is an internal topic. */
             pipeline?: string | null;
-            /** @description The number of processors that read it. */
+            /** @description The number of processors and sinks that read it. */
             processors: number;
             /**
              * Format: double
@@ -6687,6 +7043,81 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_connections: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The connections */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Connections"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    check_connection: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The connection's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The node has connected */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConnectionCheck"];
+                };
+            };
+            /** @description The node cannot connect */
+            502: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
             };
             /** @description The request failed */
             default: {
@@ -8791,6 +9222,323 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_sinks: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description All sinks */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Sinks"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    apply_sink: {
+        parameters: {
+            query?: {
+                /** @description Return the plan, and change nothing. */
+                dry_run?: boolean;
+                /** @description For a new sink whose text has no `start`. */
+                start?: string;
+                /** @description The user as whom the sink runs, such as `User:ada`. Only a super user may name another than the caller. */
+                owner?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The sink's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": unknown;
+                "application/yaml": string;
+            };
+        };
+        responses: {
+            /** @description What was done or, with `dry_run`, would be done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkPlan"];
+                };
+            };
+            /** @description The sink was created */
+            201: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkPlan"];
+                };
+            };
+            /** @description A name is in use */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The sink is invalid */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["InvalidPipeline"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_sink: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The sink's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The sink was deleted */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    pause_sink: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The sink's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The sink is paused */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkSummary"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    redrive_sink: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The sink's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Redrive"];
+            };
+        };
+        responses: {
+            /** @description What was sent and what is left */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Redriven"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    resume_sink: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The sink's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        /** @description An empty body or `{}` */
+        requestBody?: {
+            content: {
+                "application/json": unknown;
+            };
+        };
+        responses: {
+            /** @description The sink was resumed */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkSummary"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    skip_sink_record: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The sink's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SkipRecord"];
+            };
+        };
+        responses: {
+            /** @description The record that is skipped */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SkippedRecord"];
+                };
+            };
+            /** @description No such record holds the sink up, or several do */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    sink_status: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The sink's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The current status */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkStatus"];
+                };
             };
             /** @description The request failed */
             default: {

@@ -20,6 +20,7 @@ function destination({ code, partitions, subject: { kind, name } }: Schemas["Fau
   const pipeline = kind === "processor" ? pipelineOf(name, processors) : undefined;
   if (pipeline !== undefined) return ["Open pipeline", linkOptions({ to: "/pipelines/$pipeline", params: { pipeline } })] as const;
   if (kind === "processor") return ["Open processor", linkOptions({ to: "/processors/$processor", params: { processor: name } })] as const;
+  if (kind === "sink") return ["Open sink", linkOptions({ to: "/sinks/$sink", params: { sink: name } })] as const;
   if (kind === "topic") return ["Open topic", linkOptions({ to: "/topics/$topic/partitions", params: { topic: name } })] as const;
   if (partitions.length === 0) return ["Show brokers", linkOptions({ to: "/brokers" })] as const;
   return ["Show partitions", linkOptions({ to: "/brokers", search: { only: "degraded", view: "list" }, hash: "partitions" })] as const;

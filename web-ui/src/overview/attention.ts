@@ -21,9 +21,11 @@ export function useProcessorsFor(faults: Fault[]): Owned[] {
   return query.data?.processors ?? [];
 }
 
-/** How many pipelines, and how many other processors, have a fault that does not end by itself. */
+/** How many pipelines and sinks, which share a page, and how many other processors, have a fault that does not end by itself. */
 export function attentionOf(faults: Fault[], processors: Owned[]): { pipelines: number; processors: number } {
-  const owners = processorsOf(faults.filter(({ severity }) => severity !== "recovering")).map((name) => pipelineOf(name, processors));
+  const lasting = faults.filter(({ severity }) => severity !== "recovering");
+  const sinks = new Set(lasting.flatMap(({ subject: { kind, name } }) => (kind === "sink" ? name : [])));
+  const owners = processorsOf(lasting).map((name) => pipelineOf(name, processors));
   const pipelines = owners.filter((owner) => owner !== undefined);
-  return { pipelines: new Set(pipelines).size, processors: owners.length - pipelines.length };
+  return { pipelines: new Set(pipelines).size + sinks.size, processors: owners.length - pipelines.length };
 }

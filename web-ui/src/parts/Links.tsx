@@ -1,4 +1,4 @@
-// Links to a topic, to one of its messages, and to a pipeline.
+// Links to a topic, to one of its messages, to a pipeline and to a sink.
 import { Link } from "@tanstack/react-router";
 import { Fragment, type ReactNode } from "react";
 import { formatCount } from "../format";
@@ -18,6 +18,14 @@ export function PipelineLink({ pipeline, className = "wrap" }: { pipeline: strin
   return (
     <Link to="/pipelines/$pipeline" params={{ pipeline }} className={className}>
       {pipeline}
+    </Link>
+  );
+}
+
+export function SinkLink({ sink, className = "wrap" }: { sink: string; className?: string }) {
+  return (
+    <Link to="/sinks/$sink" params={{ sink }} className={className}>
+      {sink}
     </Link>
   );
 }

@@ -1,4 +1,4 @@
-// The list of pipelines.
+// The lists of pipelines and of sinks.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { ofTopic } from "../access/identity";
@@ -6,9 +6,12 @@ import { Needs } from "../access/Needs";
 import { serverUrl } from "../api/client";
 import { Find } from "../parts/Controls";
 import { shellWord, Starts } from "../parts/Copy";
-import { PageHead } from "../parts/Head";
+import { PageHead, Section } from "../parts/Head";
 import { Empty, QueryState } from "../parts/Notice";
 import { statesText } from "../processors/describe";
+import { sinksQuery } from "../sinks/queries";
+import type { ListedSink } from "../sinks/requests";
+import { SinkRows } from "../sinks/SinkRows";
 import { PipelineRows } from "./PipelineRows";
 import { pipelinesQuery } from "./queries";
 import type { ListedPipeline } from "./requests";
@@ -20,12 +23,14 @@ export function PipelinesPage() {
   const navigate = route.useNavigate();
   const query = useQuery(pipelinesQuery);
   const pipelines = query.data?.pipelines;
+  const sinksRequest = useQuery(sinksQuery);
+  const sinks = sinksRequest.data?.sinks ?? [];
   const setFilter = (text: string | undefined) =>
     void navigate({ search: (before) => ({ ...before, filter: text }), replace: true, resetScroll: false });
   return (
     <>
       <PageHead title="Pipelines" summary={pipelines && statesText(pipelines.map(({ state }) => state), "pipelines")}>
-        {pipelines?.length !== 0 && <Find label="Filter by name" value={filter} onChange={setFilter} />}
+        {(pipelines?.length !== 0 || sinks.length > 0) && <Find label="Filter by name" value={filter} onChange={setFilter} />}
         <Needs right="Alter" on={ofTopic()}>
           <Link to="/pipelines/-/new" className="button primary">
             Create a pipeline
@@ -34,6 +39,8 @@ export function PipelinesPage() {
       </PageHead>
       <QueryState query={query} what="pipelines" />
       {pipelines !== undefined && <PipelineList pipelines={pipelines} filter={filter} onClear={() => setFilter(undefined)} />}
+      {query.isSuccess && sinksRequest.errorUpdateCount > 0 && <QueryState query={sinksRequest} what="sinks" />}
+      {sinks.length > 0 && <SinkList sinks={sinks} filter={filter} />}
     </>
   );
 }
@@ -43,6 +50,15 @@ function PipelineList({ pipelines, filter = "", onClear }: { pipelines: ListedPi
   const found = pipelines.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
   if (found.length === 0) return <Empty onClear={onClear}>No pipelines match.</Empty>;
   return <PipelineRows pipelines={found} />;
+}
+
+function SinkList({ sinks, filter = "" }: { sinks: ListedSink[]; filter?: string }) {
+  const found = sinks.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
+  return (
+    <Section title="Sinks" summary={statesText(sinks.map(({ state }) => state), "sinks")}>
+      {found.length === 0 ? <Empty>No sinks match.</Empty> : <SinkRows sinks={found} />}
+    </Section>
+  );
 }
 
 function FirstPipeline() {

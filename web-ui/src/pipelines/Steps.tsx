@@ -1,4 +1,4 @@
-// The drawing of a running pipeline, from its inputs at the top to its output. Other topics are at the side of their step.
+// The drawing of a running pipeline, from its inputs at the top to its output and its sinks. Other topics are at the side of their step.
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type CSSProperties, useState } from "react";
@@ -9,6 +9,7 @@ import { Time } from "../parts/Time";
 import { processorStatsQuery } from "../processors/queries";
 import { Reason } from "../processors/Reason";
 import { StateBadge } from "../processors/StateBadge";
+import { TopicSinks } from "../sinks/TopicSinks";
 import { CloseWindowsButton } from "./CloseWindows";
 import { type Inlet, inletsOf, titleOf } from "./flow";
 import { NO_HISTORY, rateOf, withReading } from "./rates";
@@ -50,6 +51,7 @@ export function Steps({ status, at }: { status: Status; at: number }) {
       <li>
         {arrow(steps.length)}
         <Topic topic={to} />
+        <TopicSinks topic={to} />
       </li>
     </ol>
   );
@@ -227,6 +229,7 @@ function Side({ step: { kind, topics }, right }: { step: Step; right: Stage | un
       {[...new Set(topics)].map((topic) => (
         <li key={topic}>
           <Topic topic={topic} reader={right} verb={kind === "route" ? "Writes to" : "Reads"} />
+          {kind === "route" && <TopicSinks topic={topic} />}
         </li>
       ))}
     </ul>

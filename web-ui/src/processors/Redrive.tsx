@@ -4,22 +4,19 @@ import { useEffect, useRef, useState } from "react";
 import { ofProcessor } from "../access/identity";
 import { Needs } from "../access/Needs";
 import type { Schemas } from "../api/client";
-import { formatCount, formatQuantity } from "../format";
+import { formatQuantity } from "../format";
 import { Check } from "../parts/Controls";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
 import { usageQuery } from "../topics/queries";
 import { useProcessor } from "./current";
 import { redrive } from "./queries";
+import { progressText, Readers } from "./RedriveNotes";
 
 type Rejections = Schemas["Rejections"];
 type Progress = Schemas["Redriven"];
 
-const GROUP_NAMES_MAX = 5;
-const HOLDS = {
-  rejected_again: "this version rejected a redriven record again. Edit the processor, or its pipeline, first.",
-  right_side: "records from the right side of a join cannot be redriven. Write them again yourself, then pass over them here.",
-};
+const REJECTED_AGAIN = "this version rejected a redriven record again. Edit the processor, or its pipeline, first.";
 
 export function Redrive({ rejections }: { rejections: Rejections }) {
   const changelog = ofProcessor(useProcessor().name);
@@ -63,7 +60,7 @@ function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejection
       )}
       <QueryState query={usage} what="the topic's consumer groups" />
       {usage.data !== undefined && <Readers usage={usage.data} />}
-      {progress !== null && <Note>{progressText(progress)}</Note>}
+      {progress !== null && <Note>{progressText(progress, REJECTED_AGAIN)}</Note>}
       {sending.isError && <ProblemNotice error={sending.error} title="Could not redrive the dead letters" />}
       {sending.isSuccess ? (
         <form method="dialog" className="controls">
@@ -112,26 +109,4 @@ function useRedrive(name: string, skipsRightSide: boolean) {
     onSettled: () => queries.invalidateQueries(),
   });
   return { sending, progress };
-}
-
-function Readers({ usage: { groups, complete } }: { usage: Schemas["TopicUsage"] }) {
-  if (groups.length === 0 && complete) return null;
-  const names = groups.slice(0, GROUP_NAMES_MAX).map(({ group }) => group);
-  if (groups.length > names.length) names.push(`${formatCount(groups.length - names.length)} more`);
-  return (
-    <Note tone="warn">
-      Consumer groups of this topic will read the records a second time{names.length > 0 && `: ${names.join(", ")}`}.
-      {!complete && " Some groups could not be checked."}
-    </Note>
-  );
-}
-
-function progressText({ sent, skipped, remaining, held, held_because: cause }: Progress): string {
-  const sentences = [
-    `Sent ${formatQuantity(sent, "record")}.`,
-    skipped > 0 && `Skipped ${formatCount(skipped)}: results, duplicates and incomplete records cannot be redriven.`,
-    remaining > 0 && `${formatCount(remaining)} remaining.`,
-    cause !== undefined && `Held back ${formatCount(held)}, because ${HOLDS[cause]}`,
-  ];
-  return sentences.filter(Boolean).join(" ");
 }

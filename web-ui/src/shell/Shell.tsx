@@ -67,7 +67,9 @@ function Navigation() {
   const { attention, faults = [] } = useQuery({ ...overviewQuery, enabled: describes }).data ?? {};
   const counts: Partial<Record<string, number>> = { ...attention, ...attentionOf(faults, useProcessorsFor(faults)) };
   const isShown: Partial<Record<string, boolean>> = { overview: describes, brokers: describes, schemas: useRegistry().isServed };
-  const showsQueues = useMatchRoute()({ to: "/queues", fuzzy: true }) !== false;
+  const matchRoute = useMatchRoute();
+  const showsQueues = matchRoute({ to: "/queues", fuzzy: true }) !== false;
+  const showsSink = matchRoute({ to: "/sinks/$sink" }) !== false;
   return (
     <nav className="nav" aria-label="Pages">
       {PAGES.filter(({ area }) => isShown[area] ?? true).map(({ area, name, to }) => {
@@ -79,7 +81,7 @@ function Navigation() {
             to={to}
             title={description}
             activeOptions={{ exact: to === "/", includeSearch: false }}
-            aria-current={showsQueues && area === "groups" ? "page" : undefined}
+            aria-current={(showsQueues && area === "groups") || (showsSink && area === "pipelines") ? "page" : undefined}
           >
             <Icon name={area} />
             <span className="label">{name}</span>

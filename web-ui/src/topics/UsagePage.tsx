@@ -1,4 +1,4 @@
-// The Usage tab of a topic: its groups and processors, and its throughput and size over time.
+// The Usage tab of a topic: its groups, processors and sinks, and its throughput and size over time.
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { ofTopic } from "../access/identity";
@@ -8,6 +8,7 @@ import { useBootstrap } from "../brokers/queries";
 import { formatBytes, formatCount } from "../format";
 import { shellWord, Starts } from "../parts/Copy";
 import { Section } from "../parts/Head";
+import { SinkLink } from "../parts/Links";
 import { Note, QueryState } from "../parts/Notice";
 import { pageOf, Pager } from "../parts/Pager";
 import { type Column, Rows, sortRows } from "../parts/Rows";
@@ -50,6 +51,8 @@ const QUEUE_COLUMNS: Column<Schemas["TopicQueue"]>[] = [
   { header: "Unfinished in this topic", className: "num under last", before: "unfinished", cell: ({ lag }) => formatCount(lag) },
 ];
 
+const ROLE_COLUMN: Column<Schemas["TopicProcessor"]> = { header: "Role", className: "under", cell: ({ role }) => ROLE_TEXTS[role] };
+
 const PROCESSOR_COLUMNS: Column<Schemas["TopicProcessor"]>[] = [
   {
     header: "Processor",
@@ -61,7 +64,12 @@ const PROCESSOR_COLUMNS: Column<Schemas["TopicProcessor"]>[] = [
       </Link>
     ),
   },
-  { header: "Role", className: "under", cell: ({ role }) => ROLE_TEXTS[role] },
+  ROLE_COLUMN,
+];
+
+const SINK_COLUMNS: Column<Schemas["TopicProcessor"]>[] = [
+  { header: "Sink", before: "Sink", className: "w45", cell: ({ name }) => <SinkLink sink={name} className="name" /> },
+  ROLE_COLUMN,
 ];
 
 export function UsagePage() {
@@ -71,19 +79,22 @@ export function UsagePage() {
   const change = (part: typeof search) => void navigate({ search: { ...search, ...part }, replace: true, resetScroll: false });
   const usage = useQuery(usageQuery(topic));
   const history = useQuery({ ...topicHistoryQuery(topic, search.range), placeholderData: keepPreviousData });
-  const { groups = [], queues = [], processors = [], complete } = usage.data ?? {};
+  const { groups = [], queues = [], processors: deployments = [], complete } = usage.data ?? {};
+  const processors = deployments.filter(({ sink }) => !sink);
+  const sinks = deployments.filter(({ sink }) => sink);
   const page = pageOf(sortRows(groups, ({ lag }) => lag, true), GROUPS_PER_PAGE, search.page);
   return (
     <>
       <QueryState query={usage} what="the groups and processors" />
       {complete === false && <Note tone="warn">{INCOMPLETE_TEXT}</Note>}
-      {complete === true && groups.length + queues.length + processors.length === 0 && <FirstReader topic={topic} />}
+      {complete === true && groups.length + queues.length + deployments.length === 0 && <FirstReader topic={topic} />}
       {groups.length > 0 && <Rows label="Groups" columns={GROUP_COLUMNS} rows={page.rows} rowKey={({ group }) => group} />}
       <Pager page={page} onPage={(number) => change({ page: number })} />
       {queues.length > 0 && <Rows label="Queues" columns={QUEUE_COLUMNS} rows={queues} rowKey={({ group }) => group} />}
       {processors.length > 0 && (
         <Rows label="Processors" columns={PROCESSOR_COLUMNS} rows={processors} rowKey={({ name, role }) => `${name} ${role}`} />
       )}
+      {sinks.length > 0 && <Rows label="Sinks" columns={SINK_COLUMNS} rows={sinks} rowKey={({ name, role }) => `${name} ${role}`} />}
       <Throughput now={history.data?.topic} history={history.data} range={search.range} onRange={(range) => change({ range })}>
         <QueryState query={history} what="the history" />
       </Throughput>

@@ -1,4 +1,4 @@
-// Names the groups and processors that a change to a topic affects.
+// Names the groups, processors and sinks that a change to a topic affects.
 import { useQuery } from "@tanstack/react-query";
 import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity } from "../format";
@@ -26,7 +26,7 @@ export function UsersNote({ usage }: { usage: ReturnType<typeof useFreshUsage> }
   if (usage.data === undefined || !usage.isFetchedAfterMount) return <Loading what="its groups and processors" />;
   const { groups, queues, processors, complete } = usage.data;
   const users = [
-    ...processors.map(({ name, role }) => ["Processor", name, ROLE_TEXTS[role]]),
+    ...processors.map(({ name, role, sink }) => [sink ? "Sink" : "Processor", name, ROLE_TEXTS[role]]),
     ...groups.map(({ group, members, lag }) => ["Group", group, `has ${formatQuantity(members, "member")} and ${lagText(lag, "unread")}`]),
     ...queues.map(({ group, lag }) => ["Queue", group, `has ${lagText(lag, "unfinished")}`]),
   ];

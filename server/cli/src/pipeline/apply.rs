@@ -1,11 +1,13 @@
 //! `plan FILE` and `apply FILE`. A node plans the whole file before the first change.
 //!
-//! `apply` then uploads the modules, registers the schemas, changes the topics, and applies one pipeline after another. It can be repeated from any point.
+//! `apply` then uploads the modules, registers the schemas, changes the topics, and applies one pipeline after another, and then the
+//! sinks. It can be repeated from any point.
 
 use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 use api::pipeline_plans::{DeclaredTopic, NewSchema, PipelineAction, PipelinePlan};
+use api::sinks::SinkPlan;
 use clap::Args;
 use client::http::percent_encoded;
 use hyper::Method;
@@ -36,7 +38,7 @@ pub struct PlanArgs {
     file: FileArgs,
 }
 
-/// Create or update the topics, schemas and pipelines of a file.
+/// Create or update the topics, schemas, pipelines and sinks of a file.
 ///
 /// Modules are uploaded from paths relative to the file. Nothing that the file omits is deleted or shrunk. The command returns once no
 /// task runs an earlier version. If it is interrupted, run it again.
@@ -52,10 +54,10 @@ pub struct ApplyArgs {
 
 #[derive(Args, Debug)]
 struct FileArgs {
-    /// YAML or JSON file with `topics`, `schemas` and `pipelines`.
+    /// YAML or JSON file with `topics`, `schemas`, `pipelines` and `sinks`.
     #[arg(value_name = "FILE")]
     path: PathBuf,
-    /// Run the pipelines as this user instead of you. Only a super user may name one.
+    /// Run the pipelines and sinks as this user instead of you. Only a super user may name one.
     #[arg(long, value_name = "USER")]
     owner: Option<String>,
     #[command(flatten)]
@@ -117,8 +119,15 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
         applied.push(response);
     }
 
+    let mut applied_sinks = Vec::new();
+    for planned in &plan.file.sinks {
+        let response = apply_sink(&api, &source, planned, owner).await;
+        applied_sinks.push(response.with_context(|| format!("applying sink {}", planned.name))?);
+    }
+
     if file.output.is_json() {
         plan.json["pipelines"] = applied.into();
+        plan.json["sinks"] = applied_sinks.into();
         print_json(&plan.json)?;
     }
     Ok(())
@@ -197,6 +206,34 @@ async fn apply_pipeline(
 
     let body = Payload::Yaml(pipeline.text.clone());
     Ok(api.send(Method::PUT, &path(&pipeline.name, &query), body).await?.1)
+}
+
+/// The pipelines of the file may have written to the sink's topic by now, so it gets the start of the plan.
+async fn apply_sink(
+    api: &HttpClient,
+    source: &Source,
+    planned: &SinkPlan,
+    owner: Option<&str>,
+) -> anyhow::Result<Value> {
+    let found = source.file.sinks.iter().find(|sink| sink.name.as_str() == planned.name);
+    let sink = found.context("the plan names an unknown sink")?;
+    let mut query = format!("?start={}", percent_encoded(&planned.start));
+    query.extend(owner.map(|owner| format!("&owner={}", percent_encoded(owner))));
+
+    let body = Payload::Yaml(sink.text.clone());
+    let (_, response) = api
+        .send(Method::PUT, &crate::sink::path(&sink.name, &query), body)
+        .await?;
+    let done: SinkPlan = document(&response)?;
+    if done.action != PipelineAction::None {
+        let outcome = if done.action == PipelineAction::Create {
+            "created"
+        } else {
+            "changed"
+        };
+        tell(&format!("sink {} {outcome}, version {}", done.name, done.version));
+    }
+    Ok(response)
 }
 
 fn tell_outcome(done: &PipelinePlan, is_replay_allowed: bool) {

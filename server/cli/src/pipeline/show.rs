@@ -2,6 +2,7 @@
 
 use api::pipeline_plans::{DeclaredTopic, PipelineAction, PipelinePlan};
 use api::pipeline_status::{PipelineStatus, PipelineStep, PipelineSummary, StepWaiting};
+use api::sinks::SinkPlan;
 use model::rfc3339::utc;
 
 use super::plan::Plan;
@@ -11,6 +12,13 @@ use crate::wasm::show::{WARNING_LABEL, fault_paragraph};
 pub(super) fn plan(plan: &Plan) -> anyhow::Result<()> {
     print_line(&plan_lines(plan).join("\n"))?;
     plan.file.pipelines.iter().for_each(warn);
+    for sink in &plan.file.sinks {
+        warnings(&Vec::from_iter(
+            sink.warnings
+                .iter()
+                .map(|warning| format!("sink {}: {warning}", sink.name)),
+        ));
+    }
     warnings(&plan.file.warnings);
     Ok(())
 }
@@ -42,8 +50,14 @@ fn plan_lines(plan: &Plan) -> Vec<String> {
     lines.extend(plan.file.topics.iter().map(topic_line));
 
     let pipelines = &plan.file.pipelines;
-    let has_changes = !lines.is_empty() || pipelines.iter().any(|pipeline| pipeline.action != PipelineAction::None);
+    let sinks = &plan.file.sinks;
+    let mut actions = pipelines
+        .iter()
+        .map(|pipeline| &pipeline.action)
+        .chain(sinks.iter().map(|sink| &sink.action));
+    let has_changes = !lines.is_empty() || actions.any(|action| *action != PipelineAction::None);
     lines.extend(pipelines.iter().flat_map(pipeline_lines));
+    lines.extend(sinks.iter().flat_map(sink_lines));
     if !has_changes {
         lines.push("nothing to change".to_owned());
     }
@@ -67,6 +81,26 @@ fn pipeline_lines(pipeline: &PipelinePlan) -> Vec<String> {
         let kind = if topic.internal { "internal topic" } else { "topic" };
         let partitions = counted(topic.partitions, "partition");
         lines.push(format!("  {verb} {kind} {} with {partitions}", topic.name));
+    }
+    lines
+}
+
+fn sink_lines(sink: &SinkPlan) -> Vec<String> {
+    let action = match sink.action.known() {
+        Some(PipelineAction::None) => "unchanged".to_owned(),
+        Some(PipelineAction::Create) => format!("create, starting at {}", sink.start),
+        _ => api_name(&sink.action),
+    };
+    let mut lines = vec![format!("sink {}: {action}", sink.name)];
+    lines.extend(sink.changes.iter().map(|change| format!("  {}", printable(change))));
+
+    for topic in &sink.create_topics {
+        let kind = if topic.internal { "internal topic" } else { "topic" };
+        lines.push(format!(
+            "  create {kind} {} with {}",
+            topic.name,
+            counted(topic.partitions, "partition")
+        ));
     }
     lines
 }

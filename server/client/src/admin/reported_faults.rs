@@ -16,7 +16,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The codes that a broker may report.
-const REPORTED_CODES: [FaultCode; 16] = [
+const REPORTED_CODES: [FaultCode; 17] = [
     FaultCode::OutdatedAcls,
     FaultCode::OfflineDirectory,
     FaultCode::FullDisk,
@@ -33,6 +33,7 @@ const REPORTED_CODES: [FaultCode; 16] = [
     FaultCode::Certificate,
     FaultCode::LostSchemas,
     FaultCode::StalledQueue,
+    FaultCode::InvalidConnections,
 ];
 
 /// Kafka numbers its own tags from 0.

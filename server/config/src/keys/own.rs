@@ -37,6 +37,10 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         "The id of the cluster that this node founds or joins. Set the same value on every node. A single node \
          generates one if it is not set.",
     ),
+    string("millstream.connections.file").in_effect().doc(
+        "A properties file that defines the outside systems which sinks may call, with their secrets. The node reads it again \
+         every 10 seconds.",
+    ),
     boolean("millstream.http.access.log")
         .default("false")
         .in_effect()

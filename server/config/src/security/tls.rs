@@ -6,6 +6,7 @@ use model::Secret;
 
 use super::lookup::Lookup;
 use crate::error::ConfigError;
+use crate::layers::Configs;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TlsSettings {
@@ -80,6 +81,14 @@ impl Default for TlsSettings {
 }
 
 impl TlsSettings {
+    /// The settings of a client whose keys stand alone, such as `ssl.truststore.location`.
+    ///
+    /// # Errors
+    /// If a key is invalid.
+    pub fn of_client(values: &Configs) -> Result<Self, ConfigError> {
+        TlsSettings::read(&Lookup::new(values))
+    }
+
     /// The settings for outgoing connections.
     pub(super) fn read(keys: &Lookup<'_>) -> Result<Self, ConfigError> {
         keys.check_class("ssl.engine.factory.class")?;

@@ -16,6 +16,7 @@ use client::clock::monotonic;
 use deployment::ProcessorName;
 use deployment::records::CHANGELOG_SUFFIX;
 use deployment::running::ProcessorStatus;
+use deployment::sink::stand_in_topic;
 use futures_util::StreamExt;
 use futures_util::stream::unfold;
 use network::lease::await_renewal;
@@ -63,12 +64,14 @@ pub enum Rule {
     Topic(Operation),
     Group(Operation),
     Transaction(Operation),
-    /// The changelog topic stands for its processor, because Kafka's resource types are fixed.
+    /// The changelog topic stands for its processor or its sink, because Kafka's resource types are fixed.
     Processor(Operation),
     /// What quotes a processor's records needs Describe on the processor and Read on all topics whose data reaches it.
     ProcessorRecords,
     /// The topic `NAME.` stands for a pipeline, so one rule for that prefix covers it with its processors and internal topics.
     Pipeline(Operation),
+    /// The topic `__connection.NAME` stands for a connection.
+    Connection(Operation),
     /// The topic of the modules stands for them.
     Modules(Operation),
     /// AlterConfigs, Read and Write on the topic, because a plugin sees and changes its records.
@@ -317,6 +320,7 @@ impl Shared {
             Rule::Transaction(operation) => check(operation, Resource::TransactionalId(named("transactional_id"))),
             Rule::Processor(operation) => on_topic(operation, &format!("{}{CHANGELOG_SUFFIX}", named("name"))),
             Rule::Pipeline(operation) => on_topic(operation, &format!("{}.", named("name"))),
+            Rule::Connection(operation) => on_topic(operation, &stand_in_topic(named("name"))),
             Rule::Modules(operation) => check(operation, Resource::Modules),
             Rule::TopicPlugins => [Operation::AlterConfigs, Operation::Read, Operation::Write]
                 .into_iter()

@@ -93,6 +93,9 @@ pub fn check_writable(gateway: &Gateway, topic: &TopicName) -> Result<(), Proble
     let processor = topic.as_str().strip_suffix(CHANGELOG_SUFFIX);
     let processor = processor.and_then(|name| ProcessorName::new(name.to_owned()).ok());
     let detail = match processor.filter(|name| gateway.plugins.processor(name).is_some()) {
+        Some(name) if gateway.plugins.find_sink(&name).is_ok() => {
+            format!("topic {topic} holds the position of sink {name}, and is deleted with it")
+        }
         Some(name) => {
             format!("topic {topic} holds the state of processor {name}; to reset that state, replay the processor")
         }

@@ -26,22 +26,25 @@ pub(super) fn show_plan(plan: Plan) -> PipelinePlan {
         partitions: topic.partitions.unwrap_or(1),
         internal: plan.internal_topics.contains(&topic.name),
     });
-    let action = match plan.action {
-        PlanAction::Create => PipelineAction::Create,
-        PlanAction::Update => PipelineAction::Update,
-        PlanAction::Replay => PipelineAction::Replay,
-        PlanAction::None => PipelineAction::None,
-    };
 
     PipelinePlan {
         create_topics: topics.collect(),
         name: plan.name.to_string(),
         version: plan.version,
-        action: action.into(),
+        action: show_action(plan.action).into(),
         needs_replay: plan.needs_replay,
         changes: plan.changes,
         loses_state: plan.loses_state,
         warnings: plan.warnings,
+    }
+}
+
+pub(crate) fn show_action(action: PlanAction) -> PipelineAction {
+    match action {
+        PlanAction::Create => PipelineAction::Create,
+        PlanAction::Update => PipelineAction::Update,
+        PlanAction::Replay => PipelineAction::Replay,
+        PlanAction::None => PipelineAction::None,
     }
 }
 
@@ -70,7 +73,7 @@ fn read_module(module: NewModule) -> Result<ModuleInfo, Problem> {
 /// Plan a file of pipelines
 ///
 /// Changes nothing. A pipeline may read a topic that the file declares, or that another of its pipelines creates. To carry out the
-/// plan, upload the modules, register the schemas, change the topics, and apply each pipeline.
+/// plan, upload the modules, register the schemas, change the topics, and apply each pipeline and then each sink.
 #[utoipa::path(
     post,
     path = "/api/v1/pipeline-plan",
@@ -120,6 +123,7 @@ pub(crate) async fn plan_file(
     Ok(Json(FilePlan {
         topics: topics.collect(),
         pipelines: plan.pipelines.into_iter().map(show_plan).collect(),
+        sinks: plan.sinks.into_iter().map(crate::sinks::show_plan).collect(),
         warnings: plan.warnings,
     }))
 }

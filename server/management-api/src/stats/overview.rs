@@ -162,7 +162,7 @@ pub(crate) async fn overview(State(gateway): State<Gateway>) -> Result<Json<Over
         under_replicated_partitions: topics().map(|it| it.current.under_replicated).sum(),
         offline_partitions: topics().map(|it| it.current.offline).sum(),
         groups: stats.groups.by_name.len(),
-        processors: stats.processors.by_name.len(),
+        processors: stats.processors.by_name.values().filter(|known| !known.is_sink).count(),
         size_bytes: known_sum(topics().map(|it| it.current.size_bytes)).unwrap_or(0),
         rate_in: stats.brokers.rate_in.rate(),
         rate_out: stats.brokers.rate_out.rate(),

@@ -134,7 +134,7 @@ pub(crate) struct TopicStats {
     last_write: Option<i64>,
     /// The number of groups that read it.
     groups: usize,
-    /// The number of processors that read it.
+    /// The number of processors and sinks that read it.
     processors: usize,
     /// The history of `rate_in`.
     spark: Points,

@@ -114,8 +114,18 @@ fn has_shell_syntax(path: &str) -> bool {
     path.starts_with(['~', '$', '"', '\'']) || path.contains("/$")
 }
 
-fn expand(value: &str, may_be_secret: bool, values: &Configs) -> anyhow::Result<String> {
+pub(super) fn expand(value: &str, may_be_secret: bool, values: &Configs) -> anyhow::Result<String> {
+    Ok(expand_with_parts(value, may_be_secret, values)?.0)
+}
+
+/// Also returns what each placeholder stands for.
+pub(super) fn expand_with_parts(
+    value: &str,
+    may_be_secret: bool,
+    values: &Configs,
+) -> anyhow::Result<(String, Vec<String>)> {
     let mut expanded = String::new();
+    let mut parts = Vec::new();
     let mut rest = value;
     while let Some((before, after)) = rest.split_once("${") {
         let (placeholder, after) = after.split_once('}').context("a placeholder has no closing brace")?;
@@ -134,10 +144,12 @@ fn expand(value: &str, may_be_secret: bool, values: &Configs) -> anyhow::Result<
             "a placeholder names none of config.providers; a value with `${{` must come from a provider, as in ${{env:NAME}}"
         );
         expanded.push_str(before);
-        expanded.push_str(&look_up(placeholder, values).with_context(|| format!("cannot resolve ${{{placeholder}}}"))?);
+        let part = look_up(placeholder, values).with_context(|| format!("cannot resolve ${{{placeholder}}}"))?;
+        expanded.push_str(&part);
+        parts.push(part);
         rest = after;
     }
-    Ok(expanded + rest)
+    Ok((expanded + rest, parts))
 }
 
 fn look_up(placeholder: &str, values: &Configs) -> anyhow::Result<String> {

@@ -15,6 +15,7 @@ use config::{
 use model::BrokerId;
 use quorum::exchange::LOG_FOLDER;
 
+use super::connections::ConnectionArgs;
 use super::holds_data;
 use crate::directories::draw;
 
@@ -22,6 +23,7 @@ use crate::directories::draw;
 const KEY_PREFIX: &str = "millstream.http.";
 const PLUGIN_PREFIX: &str = "millstream.plugin.";
 const MEMORY_KEY: &str = "millstream.memory.bytes";
+const CONNECTIONS_KEY: &str = "millstream.connections.file";
 const TLS_PREFIX: &str = "listener.name.http.ssl.";
 const LOGINS_KEY: &str = "millstream.http.authentication";
 const ID_FILE: &str = "worker.id";
@@ -39,6 +41,8 @@ pub(crate) struct WorkerArgs {
     /// Set a configuration key of the HTTP API or of plugins, such as millstream.http.listeners. Overrides the environment.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<Setting>,
+    #[command(flatten)]
+    pub(crate) connections: ConnectionArgs,
 }
 
 impl WorkerArgs {
@@ -53,7 +57,7 @@ impl WorkerArgs {
         let inherited = inherited.map(|(name, value)| Setting { name, value });
         let mut properties = ServerProperties::single_node()
             .with_settings(inherited.filter(|it| {
-                [KEY_PREFIX, PLUGIN_PREFIX, MEMORY_KEY, TLS_PREFIX]
+                [KEY_PREFIX, PLUGIN_PREFIX, MEMORY_KEY, CONNECTIONS_KEY, TLS_PREFIX]
                     .iter()
                     .any(|prefix| it.name.starts_with(prefix))
             }))
@@ -85,11 +89,9 @@ impl WorkerArgs {
 }
 
 fn check_key(name: &str) -> anyhow::Result<()> {
-    let keys = Vec::from_iter(
-        all(Scope::Broker)
-            .map(|key| key.name)
-            .filter(|key| key.starts_with(KEY_PREFIX) || key.starts_with(PLUGIN_PREFIX) || *key == MEMORY_KEY),
-    );
+    let keys = Vec::from_iter(all(Scope::Broker).map(|key| key.name).filter(|key| {
+        key.starts_with(KEY_PREFIX) || key.starts_with(PLUGIN_PREFIX) || [MEMORY_KEY, CONNECTIONS_KEY].contains(key)
+    }));
     if keys.contains(&name) || name.starts_with(TLS_PREFIX) || AUTHORIZER_KEYS.contains(&name) {
         return Ok(());
     }

@@ -124,6 +124,7 @@ impl BrokerRole {
         let processors = Runtime::start(RuntimeParts {
             metadata_directory: Some(prepared.metadata_directory),
             remote_registry: None,
+            connections: prepared.config.connections.follow(),
             client: client.clone(),
             placement: Arc::new(LeaderPlacement(broker.broker().clone())),
             host,

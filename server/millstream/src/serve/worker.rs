@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use cli::options::ClusterArgs;
-use config::BrokerSettings;
 use config::security::HTTP_LISTENER;
+use config::{BrokerSettings, Configs};
 use gateway::{Figure, Figures, GatewayParts, Readiness};
 use processors::{Plugins, Worker, WorkerError, WorkerParts};
 use security::Authorizer;
@@ -29,6 +29,7 @@ use super::mirrored_acls::MirroredAcls;
 use super::taken_ports::DefaultListeners;
 use super::{StopSignals, announce, block_on};
 use crate::audit::AuditWriter;
+use crate::config::connections::ConnectionSource;
 use crate::config::worker::{IdFile, WorkerArgs};
 use crate::directories::draw;
 use crate::listeners::{AdvertisedEndpoints, Listeners, allowed_hosts, bind_http};
@@ -51,7 +52,8 @@ pub(crate) fn run(cluster: &ClusterArgs, args: WorkerArgs) -> anyhow::Result<()>
         telemetry::hide_quotes();
     }
     super::memory_budget::set(&settings);
-    block_on(serve(cluster, settings, protection, &args.data_dir))
+    let connections = ConnectionSource::load(&args.connections, &settings, &Configs::new())?;
+    block_on(serve(cluster, settings, protection, connections, &args.data_dir))
         .map_err(|error| DefaultListeners::default().advise(error))
 }
 
@@ -59,6 +61,7 @@ async fn serve(
     cluster: &ClusterArgs,
     settings: BrokerSettings,
     protection: Arc<Protection>,
+    connections: ConnectionSource,
     directory: &Path,
 ) -> anyhow::Result<()> {
     let registry = cluster.credentials.to_registry()?;
@@ -111,7 +114,7 @@ async fn serve(
     }
 
     let host = Arc::new(LazyHost::new(directory.join(COMPILED_FOLDER), &settings));
-    let runtime = worker.start_runtime(host, directory.to_owned(), registry);
+    let runtime = worker.start_runtime(host, directory.to_owned(), registry, connections.follow());
     let plugins = runtime.plugins();
     http.open(GatewayParts {
         client: worker.client().clone(),

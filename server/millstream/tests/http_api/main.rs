@@ -77,6 +77,7 @@ impl TestServer {
         let client = Client::in_process(node.clone(), BrokerId::new(NODE_ID), Options::default());
         let (host, directory) = (Arc::<NativeHost>::default(), tempfile::tempdir().unwrap());
         let runtime = Runtime::start(RuntimeParts {
+            connections: Arc::default(),
             metadata_directory: None,
             remote_registry: None,
             client: client.clone(),

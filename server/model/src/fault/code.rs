@@ -51,9 +51,10 @@ fault_codes! {
     UnenforcedAcls = "unenforced_acls";
     Certificate = "certificate";
     UnenforcedValidator = "unenforced_validator";
+    InvalidConnections = "invalid_connections";
     ProcessorFault = "processor_fault";
 
-    // Processors and pipelines
+    // Processors, pipelines and sinks
     AbandonedInput = "abandoned_input";
     ClockSkew = "clock_skew";
     ClosingWindows = "closing_windows";
@@ -75,6 +76,8 @@ fault_codes! {
     RepeatedAfterCrash = "repeated_after_crash";
     RepeatedInput = "repeated_input";
     RepeatedOutput = "repeated_output";
+    SinkBlocked = "sink_blocked";
+    SinkNearRetention = "sink_near_retention";
     SplitKeys = "split_keys";
     SummedUpdates = "summed_updates";
     Throttled = "throttled";

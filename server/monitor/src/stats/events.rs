@@ -46,6 +46,7 @@ pub enum SubjectKind {
     Topic,
     Group,
     Processor,
+    Sink,
 }
 
 impl SubjectKind {

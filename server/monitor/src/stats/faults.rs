@@ -24,7 +24,7 @@ const ABANDONED_AFTER_MS: i64 = DAY_MS;
 /// Something that needs an operator's attention.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Fault {
-    /// A code of `/api/v1/cluster/health` or of a processor's `faults`, or `disk_filling`, `group_beyond_end`,
+    /// A code of `/api/v1/cluster/health` or of the `faults` of a processor or a sink, or `disk_filling`, `group_beyond_end`,
     /// `group_missed_records`, `groups_behind`, `processor_failed`, `processor_rejecting`, `processor_retrying`,
     /// `queue_missed_records` or `queues_behind`.
     pub code: &'static str,
@@ -164,6 +164,7 @@ fn of_cluster(fault: model::Fault, state: &ClusterState, brokers: &Brokers, now:
         FaultCode::LostSchemas => "The schema registry has lost schemas".to_owned(),
         FaultCode::Certificate => format!("Broker {id} needs a new certificate"),
         FaultCode::UnenforcedValidator => format!("Validators can be bypassed in {}", counted(count, "partition")),
+        FaultCode::InvalidConnections => format!("Node {id} cannot read its connections"),
         FaultCode::ProcessorFault => "A processor has a fault".to_owned(),
         FaultCode::OfflineDirectory => format!("Broker {id} cannot write to a log directory"),
         FaultCode::FullDisk => format!("A disk of broker {id} is full"),
@@ -219,14 +220,20 @@ fn of_disk(id: BrokerId, disk: &Disk, state: &ClusterState, now: i64) -> Option<
 
 fn of_processor(status: &ProcessorStatus, now: i64) -> impl Iterator<Item = Fault> {
     let name = &status.deployed.name;
+    let (noun, kind) = if status.deployed.deployment.is_sink() {
+        ("Sink", SubjectKind::Sink)
+    } else {
+        ("Processor", SubjectKind::Processor)
+    };
+
     let faults = status.faults(Timestamp::from_millis(now)).into_iter();
     faults.map(move |fault| Fault {
         code: fault.code.name(),
         severity: fault.impact.into(),
-        title: format!("Processor {name} {}", fault.condition),
+        title: format!("{noun} {name} {}", fault.condition),
         detail: fault.detail,
         remedy: fault.remedy,
-        subject: SubjectKind::Processor.named(name),
+        subject: kind.named(name),
         partitions: Vec::new(),
     })
 }

@@ -1,4 +1,4 @@
-//! The statistics of processors: their rates, and the rows rejected and late in the last day.
+//! The statistics of processors and sinks: their rates, and the rows rejected and late in the last day.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,6 +23,8 @@ pub struct Processor {
     pub in_history: Series,
     /// The totals of each hour of the last day, oldest first.
     tallies: VecDeque<Tally>,
+    #[serde(skip)]
+    pub is_sink: bool,
     #[serde(skip)]
     pub rate_in: Meter,
     #[serde(skip)]
@@ -57,6 +59,7 @@ impl Processors {
                     topic.current.processors += 1;
                 }
             }
+            processor.is_sink = status.deployed.deployment.is_sink();
             processor.count_rows(status, topics, tick);
             processor.tally(status, tick.now);
             self.by_name.insert(name.to_string(), processor);

@@ -15,7 +15,7 @@ use super::{FIELDS_MAX, File, PIPELINES_MAX, Pipeline, SOURCES_MAX, TOPICS_MAX, 
 use crate::yaml::{Entry, Node, Position, Value};
 
 /// Editors find the schema of a JSON file in `$schema`.
-pub(super) const FILE_FIELDS: &[&str] = &["topics", "schemas", "pipelines", "$schema"];
+pub(super) const FILE_FIELDS: &[&str] = &["topics", "schemas", "pipelines", "sinks", "$schema"];
 pub(super) const TOPIC_FIELDS: &[&str] = &["partitions", "replication_factor", "configs"];
 pub(super) const PIPELINE_FIELDS: &[&str] = &[
     "from",
@@ -64,6 +64,7 @@ impl Reader<'_> {
             topics: Vec::new(),
             schemas: Vec::new(),
             pipelines: Vec::new(),
+            sinks: Vec::new(),
         };
         for entry in self.section(&roots, "topics", TOPICS_MAX) {
             file.topics.extend(self.topic_spec(entry));
@@ -77,7 +78,13 @@ impl Reader<'_> {
             let text = text::own_text(self.lines, entry);
             file.pipelines.extend(self.pipeline(&entry.name, &entry.value, text));
         }
-        if file.topics.is_empty() && file.schemas.is_empty() && file.pipelines.is_empty() && !self.has_errors() {
+        for entry in self.section(&roots, "sinks", PIPELINES_MAX) {
+            self.check_name(entry.at, "a sink", &entry.name);
+            let text = text::own_text(self.lines, entry);
+            file.sinks.extend(self.sink(&entry.name, &entry.value, text));
+        }
+        let count = file.topics.len() + file.schemas.len() + file.pipelines.len() + file.sinks.len();
+        if count == 0 && !self.has_errors() {
             self.report(Position::START, "the file has neither `pipelines` nor `topics`");
         }
         for error in rules::between_pipelines(&file.pipelines) {
@@ -97,7 +104,10 @@ impl Reader<'_> {
             return self.pipeline(name, root, text.to_owned());
         }
         let fields = self.fields(root, "a file", FILE_FIELDS)?;
-        for entry in ["topics", "schemas"].into_iter().filter_map(|name| fields.get(name)) {
+        for entry in ["topics", "schemas", "sinks"]
+            .into_iter()
+            .filter_map(|name| fields.get(name))
+        {
             let message = format!(
                 "`{}` cannot be part of a single pipeline; remove it, or use `millstream apply`",
                 entry.name
@@ -230,7 +240,7 @@ impl Reader<'_> {
         Some(topics)
     }
 
-    fn start(&mut self, entry: &Entry) -> Option<Start> {
+    pub(super) fn start(&mut self, entry: &Entry) -> Option<Start> {
         match self.text(entry)?.parse::<Start>() {
             Ok(start) => Some(start),
             Err(error) => self.fail(entry.value.at, format!("invalid `start`: {error}")),

@@ -21,6 +21,7 @@ mod plan;
 mod plugin_plan;
 mod request;
 mod schema_plan;
+mod sink_plan;
 mod table_replay;
 mod topic_plan;
 
@@ -53,6 +54,7 @@ use crate::scripts::{NewScript, Scripts};
 
 pub use self::file_plan::{FilePlan, PipelineFile, TopicChange};
 pub use self::plan::{Plan, PlanAction};
+pub use self::sink_plan::SinkPlan;
 pub(crate) use self::table_replay::TABLE_REPLAYS_MAX;
 
 /// How long a request waits for the tasks of an earlier version to end.
@@ -177,8 +179,13 @@ impl Plugins {
         writer.write_pipeline(name, Some(&record), &stages).await
     }
 
-    /// Refuses a processor that is part of a pipeline, or would get in the way of one.
+    /// Refuses a processor that is part of a pipeline, or would get in the way of one or of a sink.
     pub(super) fn check_outside_pipelines(&self, name: &ProcessorName, next: Option<&Deployment>) -> Result<(), Error> {
+        if self.find_sink(name).is_ok() {
+            let detail =
+                format!("the name {name} belongs to a sink; change it with `millstream apply` or `millstream sink`");
+            return Err(Error::new(Refusal::NameInUse, detail));
+        }
         let owner = PipelineName::before_dot(name.as_str());
         if let Some(pipeline) = owner.filter(|it| self.pipeline(it).is_some()) {
             let detail = format!(

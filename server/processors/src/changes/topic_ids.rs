@@ -79,7 +79,7 @@ fn entries_with_new_ids(plugins: &Plugins) -> Vec<Entry> {
         let stored = deployment.changelog_id.as_ref().and_then(|id| id.parse().ok());
         if let Some(id) = new_id(&name.changelog_topic(), stored) {
             Arc::make_mut(&mut deployment).changelog_id = Some(id.to_string());
-            add(DeploymentsKey::Processor(name), encode_value(&*deployment));
+            add(DeploymentsKey::of(&name, &deployment), encode_value(&*deployment));
         }
     }
     entries

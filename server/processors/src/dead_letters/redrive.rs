@@ -64,18 +64,20 @@ pub enum Hold {
 }
 
 impl Plugins {
+    /// For a processor or a sink.
     pub async fn redrive(
         self: Arc<Self>,
         context: CallContext,
         name: ProcessorName,
         options: RedriveOptions,
     ) -> Result<Redriven, Error> {
-        self.find(&name)?;
         let plugins = self.clone();
         // It keeps the deployment lock until all copies are acknowledged.
         let work = self.detach(async move {
             let mut writer = Writer::begin(&plugins).await?;
-            let deployed = plugins.find(&name)?;
+            let deployed = plugins
+                .processor(&name)
+                .ok_or_else(|| Error::unknown_processor(&name))?;
             check_stage(&deployed)?;
             let redrive = Redrive::plan(&plugins, &context, &deployed, options.limit, options.skips_right_side).await?;
             if options.is_dry_run {
@@ -325,7 +327,9 @@ async fn check_input(client: &Client, context: &CallContext, input: &TopicName) 
         .filter_map(|it| it.value.as_ref())
         .any(|policy| policy.contains("compact"))
     {
-        let detail = format!("topic {input} is compacted, so copies of old records would replace newer ones");
+        let detail = format!(
+            "topic {input} is compacted, so copies of old records would replace newer ones; write the current value of each key again"
+        );
         return Err(Error::new(Refusal::CompactedInput, detail));
     }
     Ok(())

@@ -8,6 +8,7 @@ use deployment::ProcessorName;
 use deployment::pipeline::PipelineName;
 use deployment::report::{ReportKey, TaskAssignment, TaskReport};
 use deployment::running::{TaskPhase, TaskStatus};
+use deployment::sink::SinkProgress;
 use deployment::stage::StageProgress;
 use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicPartition};
 use plugin::state::{QueryError, StatePage, StateQuery};
@@ -114,6 +115,14 @@ impl TaskEntry {
             stage.awaits_table = awaits_table;
             stage.awaits_replay_of = replayed.filter(|_| awaits_table).map(ToString::to_string);
         }
+    }
+
+    /// Changes the status of a sink's task.
+    pub(super) fn show_sink(&self, change: impl FnOnce(&mut TaskStatus, &mut SinkProgress)) {
+        let mut status = self.lock();
+        let mut progress = status.sink.take().unwrap_or_default();
+        change(&mut status, &mut progress);
+        status.sink = Some(progress);
     }
 
     pub(super) fn set_phase(&self, phase: TaskPhase) {

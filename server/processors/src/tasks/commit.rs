@@ -350,27 +350,16 @@ impl Job {
     }
 
     async fn deliver_letters(&self, topic: &TopicName, mut letters: Vec<ProduceRecord>) -> Result<(), Halt> {
-        for _ in 0..LETTER_ATTEMPTS_MAX {
-            if letters.is_empty() {
-                return Ok(());
-            }
-            let partitions = self.partitions(topic).await?;
-            let partition = self.partition().get().checked_rem(partitions).unwrap_or(0);
-            for letter in &mut letters {
-                letter.partition = letter.partition.or(Some(PartitionIndex::new(partition)));
-            }
-            let outcomes = self.send(topic, letters.clone()).await?;
-            let mut again = Vec::new();
-            for (outcome, letter) in outcomes.into_iter().zip(letters) {
-                match outcome {
-                    Ok(_) => {}
-                    Err(error) if is_caused_by_record(&error) => again.push(dead_letters::reduced(letter, error.code)),
-                    Err(error) => return Err(cannot_write(topic, error.code, error)),
-                }
-            }
-            letters = again;
+        if letters.is_empty() {
+            return Ok(());
         }
-        for letter in letters {
+
+        let partitions = self.partitions(topic).await?;
+        let partition = self.partition().get().checked_rem(partitions).unwrap_or(0);
+        for letter in &mut letters {
+            letter.partition = letter.partition.or(Some(PartitionIndex::new(partition)));
+        }
+        for letter in send_letters(&self.output_producer(), topic, letters).await? {
             let fields = dead_letters::fields(&letter);
             self.log(
                 Level::Error,
@@ -508,11 +497,40 @@ fn timestamp_of(result: &ResultRow) -> Option<Timestamp> {
     Timestamp::from_wire(result.timestamp.millis())
 }
 
-fn cannot_send(topic: &TopicName, error: &client::Error) -> Halt {
+/// Returns the letters that the topic does not take even without their content.
+pub(super) async fn send_letters(
+    producer: &Producer,
+    topic: &TopicName,
+    mut letters: Vec<ProduceRecord>,
+) -> Result<Vec<ProduceRecord>, Halt> {
+    for _ in 0..LETTER_ATTEMPTS_MAX {
+        if letters.is_empty() {
+            break;
+        }
+
+        let sent = producer.send(topic, letters.clone()).await;
+        let mut again = Vec::new();
+        for (outcome, letter) in sent
+            .map_err(|error| cannot_send(topic, &error))?
+            .into_iter()
+            .zip(letters)
+        {
+            match outcome {
+                Ok(_) => {}
+                Err(error) if is_caused_by_record(&error) => again.push(dead_letters::reduced(letter, error.code)),
+                Err(error) => return Err(cannot_write(topic, error.code, error)),
+            }
+        }
+        letters = again;
+    }
+    Ok(letters)
+}
+
+pub(super) fn cannot_send(topic: &TopicName, error: &client::Error) -> Halt {
     cannot_write(topic, error.code(), describe(error))
 }
 
-fn cannot_write(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> Halt {
+pub(super) fn cannot_write(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> Halt {
     Halt::Again(write_failure(topic, code, error))
 }
 
@@ -526,7 +544,7 @@ fn write_failure(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Displ
 }
 
 /// Whether the record itself caused the error, so that a retry would fail again.
-fn is_caused_by_record(error: &RecordError) -> bool {
+pub(super) fn is_caused_by_record(error: &RecordError) -> bool {
     let is_invalid = matches!(error.code, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp);
     (is_invalid || is_too_large(error.code)) && !error.outcome_open
 }

@@ -10,8 +10,8 @@ use deployment::dead_letter::{
     PARTITION, PREFIX, PROCESSOR, REASON, TIMESTAMP, TOPIC, VERSION, WINDOW_END, WINDOW_START,
 };
 use deployment::{Deployment, ProcessorName};
-use model::record_batch::RecordHeader;
-use model::{ErrorCode, Offset, PartitionIndex, TopicName};
+use model::record_batch::{Record, RecordHeader};
+use model::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use plugin::Header;
 use streams::{DeadLetter, DeadLetterSource, ResultRow};
 
@@ -44,6 +44,20 @@ impl Sender<'_> {
             }
         }
         self.sign(&letter.reason, headers);
+        record
+    }
+
+    /// Builds the dead letter for a record that a sink does not deliver.
+    pub(super) fn undelivered(&self, stored: &Record, reason: &str) -> ProduceRecord {
+        let mut record = ProduceRecord {
+            partition: None,
+            timestamp: Timestamp::from_wire(stored.timestamp.millis()),
+            key: stored.key.clone(),
+            value: stored.value.clone(),
+            headers: stored.headers.clone(),
+        };
+        self.source(0, Some(stored.offset), &mut record.headers);
+        self.sign(reason, &mut record.headers);
         record
     }
 

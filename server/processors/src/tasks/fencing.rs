@@ -18,7 +18,11 @@ const SILENT_WAIT_MAX: Duration = Duration::from_secs(5);
 impl Job {
     /// Fences the earlier tasks of this partition, and returns when their last transaction has ended.
     pub(super) async fn take_over_transactions(&mut self) -> Result<(), Halt> {
-        self.check_assigned()?;
+        if let Err(halt) = self.parts.check_assigned(&self.name, &self.inputs.partitions[0]) {
+            self.check_commands()?;
+            return Err(halt);
+        }
+
         let id = self.name.transactional_id(self.partition());
         let written = self.deployment.written_topics().map(|(_, topic)| topic.clone());
         let options = ProducerOptions {

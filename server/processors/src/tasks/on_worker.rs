@@ -7,13 +7,13 @@
 //! - A task takes over the id only while the group confirms that it is this worker's. A stale worker fences the right one at
 //!   most once, with a request that was already under way.
 
-use deployment::Deployment;
 use deployment::records::Guarantee;
+use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
+use model::{LeaderEpoch, TopicName, TopicPartition};
 
 use super::halt::Halt;
 use super::parts::TaskParts;
-use super::run::Job;
 
 const POLICY_KEY: &str = "cleanup.policy";
 
@@ -27,30 +27,29 @@ impl TaskParts {
         }
         deployment
     }
-}
 
-impl Job {
-    /// Call it before each restore.
-    pub(super) async fn prepare_on_worker(&mut self) -> Result<(), Halt> {
-        if !self.parts.placement.is_worker() {
-            return Ok(());
+    /// Call it before each restore. Returns the epoch for the task's commits, which is the one that a broker would write, so that
+    /// Millstream brokers can take the state over. An epoch of the group would fence them for good.
+    pub(super) async fn prepare_on_worker(
+        &self,
+        input: &TopicPartition,
+        changelog: &TopicName,
+    ) -> Result<Option<LeaderEpoch>, Halt> {
+        if !self.placement.is_worker() {
+            return Ok(None);
         }
-        // The commits carry the epoch that a broker would write, so that Millstream brokers can take the state over. An epoch
-        // of the group would fence them for good.
-        let (layout, input) = (self.parts.placement.layout(), &self.deployment.input);
-        let partition = layout.partition(input.as_str(), self.partition());
-        let partition = partition.ok_or_else(|| Halt::Again(format!("topic {input} does not exist")))?;
-        self.assignment.leader_epoch = partition.leader_epoch;
-        self.check_compacted().await
+
+        let partition = self.placement.layout().partition(input.topic.as_str(), input.partition);
+        let partition = partition.ok_or_else(|| Halt::Again(format!("topic {} does not exist", input.topic)))?;
+        self.check_compacted(changelog).await?;
+        Ok(Some(partition.leader_epoch))
     }
 
     /// Kafka creates a deleted changelog again, with its defaults, when any client asks for it.
-    async fn check_compacted(&self) -> Result<(), Halt> {
-        let parts = &self.parts;
-        let topic = self.task_log.topic();
-        let found = parts
+    async fn check_compacted(&self, topic: &TopicName) -> Result<(), Halt> {
+        let found = self
             .client
-            .topic_values(&parts.context, std::slice::from_ref(topic), &[POLICY_KEY])
+            .topic_values(&self.context, std::slice::from_ref(topic), &[POLICY_KEY])
             .await;
         let found = found.map_err(|error| Halt::Again(describe(&error)))?;
         match found.get(topic.as_str()).and_then(|values| values.get(POLICY_KEY)) {
@@ -63,17 +62,15 @@ impl Job {
     }
 
     /// Call it right before taking over the transactional id.
-    pub(super) fn check_assigned(&self) -> Result<(), Halt> {
-        let placement = &self.parts.placement;
-        if !placement.is_worker() {
+    pub(super) fn check_assigned(&self, name: &ProcessorName, input: &TopicPartition) -> Result<(), Halt> {
+        if !self.placement.is_worker() {
             return Ok(());
         }
-        let tasks = placement.layout().tasks(&self.name, self.deployment.input.as_str());
-        let task = tasks.iter().find(|(partition, _)| *partition == self.partition());
-        if task.is_some_and(|(_, task)| task.leader == Some(placement.node())) {
+        let tasks = self.placement.layout().tasks(name, input.topic.as_str());
+        let task = tasks.iter().find(|(partition, _)| *partition == input.partition);
+        if task.is_some_and(|(_, task)| task.leader == Some(self.placement.node())) {
             return Ok(());
         }
-        self.check_commands()?;
         Err(Halt::Again("the task no longer belongs to this worker".to_owned()))
     }
 }

@@ -5,14 +5,18 @@ use std::time::Duration;
 
 use client::{CallContext, Client, Producer, ProducerOptions};
 use deployment::placement::Placement;
+use deployment::{Deployment, ProcessorName};
 use memory::{Budget, Turns};
+use model::causes::describe;
 use tokio::sync::Semaphore;
 
 use super::board::TaskBoard;
+use super::halt::Halt;
 use super::local_store::Stores;
 use super::pace::Pace;
 use super::tables::Tables;
 use crate::coders::Coders;
+use crate::connections::Connections;
 use crate::deployments::Deployments;
 use crate::modules::Modules;
 use crate::plugins::Plugins;
@@ -56,6 +60,7 @@ pub(crate) struct TaskParts {
     pub(super) pace: Pace,
     /// One permit per core. Limits how many tasks compute at a time.
     pub(super) cores: Arc<Semaphore>,
+    pub(super) connections: Arc<Connections>,
 }
 
 impl TaskParts {
@@ -79,7 +84,34 @@ impl TaskParts {
             coders: Arc::new(Coders::new(plugins.clone())),
             tables: Tables::default(),
             cores: Arc::new(Semaphore::new(cores)),
+            connections: plugins.connections.clone(),
         }
+    }
+
+    pub(super) fn check_rights(
+        &self,
+        owner: &CallContext,
+        name: &ProcessorName,
+        deployment: &Deployment,
+    ) -> Result<(), Halt> {
+        let leased = self.client.authorizer().check_lease(owner, client::clock::monotonic);
+        leased.map_err(|error| Halt::Again(error.to_string()))?;
+
+        let allowed = crate::owner::check_rights(&self.client, owner, name, deployment);
+        allowed.map_err(|error| Halt::Again(describe(&error)))
+    }
+
+    /// Runs CPU-bound or blocking work on the blocking pool, at most one job per core. A panic stops only its task.
+    pub(super) async fn on_pool<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Halt> {
+        let permit = self.cores.clone().acquire_owned().await;
+        let worked = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        });
+        worked.await.map_err(Halt::from)
     }
 }
 

@@ -20,7 +20,7 @@ use deployment::stage::StageSteps;
 use memory::Budget;
 use model::causes::describe;
 use model::record_batch::Record;
-use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
+use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use plugin::Digest;
 use plugin::logs::Level;
 use sha2::{Digest as _, Sha256};
@@ -80,7 +80,12 @@ impl Job {
         self.check_join()?;
         self.load_schemas().await?;
         self.changelog_topic().await?;
-        self.prepare_on_worker().await?;
+        let on_worker = self
+            .parts
+            .prepare_on_worker(&self.inputs.partitions[0], self.task_log.topic());
+        if let Some(epoch) = on_worker.await? {
+            self.assignment.leader_epoch = epoch;
+        }
         let options = self.options()?;
         let last = self.last_record().await?;
         // The local store does not keep the epochs.
@@ -199,40 +204,14 @@ impl Job {
 
     /// Gives the changelog topic as many partitions as the input has.
     async fn changelog_topic(&self) -> Result<(), Halt> {
-        let layout = self.parts.placement.layout();
-        let name = self.task_log.topic().as_str();
-        let topic = layout.topic(name);
-        // A changelog topic created in the meantime belongs to a different task.
-        let topic = topic.filter(|topic| topic.id == self.ids.changelog);
-        let subject = self.subject();
-        let missing = || format!("topic {name} does not exist; if it was deleted, replay the {subject}");
-        let topic = topic.ok_or_else(|| Halt::Again(missing()))?;
-        // The task retries, because after a replay this node may still know the earlier topic.
-        if !self.deployment.has_changelog(topic.id) {
-            let reason =
-                format!("topic {name} was deleted and created again, so the state is lost; replay the {subject}");
-            return Err(Halt::Again(reason));
-        }
-        if (self.partition().get() as usize) < topic.partitions {
-            return Ok(());
-        }
-        let input = layout.topic(self.deployment.input.as_str());
-        let count = input.map_or(0, |input| input.partitions);
-        let count = u32::try_from(count).expect("partition counts fit in an int32");
-        let parts = &self.parts;
-        let created = parts
-            .client
-            .create_partitions(&parts.context, self.task_log.topic(), count, false)
-            .await;
-        match created {
-            Ok(()) => self.log(
-                Level::Info,
-                format!("topic {name} now has {count} partitions, to match the input topic"),
-                Vec::new(),
-            ),
-            // Another task of the processor was faster.
-            Err(error) if error.code() == ErrorCode::InvalidPartitions => {}
-            Err(error) => return Err(Halt::Again(describe(&error))),
+        let remedy = format!("replay the {}", self.subject());
+        let preparing =
+            self.parts
+                .prepare_changelog(&self.deployment, &self.task_log.partition, self.ids.changelog, &remedy);
+        if let Some(count) = preparing.await? {
+            let name = self.task_log.topic();
+            let message = format!("topic {name} now has {count} partitions, to match the input topic");
+            self.log(Level::Info, message, Vec::new());
         }
         Ok(())
     }

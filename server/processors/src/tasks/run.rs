@@ -35,10 +35,11 @@ use super::ends::refresh_ends;
 use super::halt::Halt;
 use super::inputs::{Inputs, Read};
 use super::landmarks::Landmarks;
-use super::launch::{Command, Launch, panic_text};
+use super::launch::{Command, Launch};
 use super::parts::TaskParts;
 use super::queries::Query;
 use super::rows::Step;
+use super::sink::SinkTask;
 use super::stage::{HOLD_INTERVAL, StageRun, writers};
 use super::step_size::StepSize;
 use super::task_log::TaskLog;
@@ -71,8 +72,11 @@ enum Next {
     Halt(Halt),
 }
 
-/// The [`Launcher`](super::launch::Launcher) of a node. Every deployment runs as a [`Job`].
+/// The [`Launcher`](super::launch::Launcher) of a node. Every deployment but a sink runs as a [`Job`].
 pub(crate) fn launch(launch: Launch) -> BoxFuture<'static, ()> {
+    if launch.processor.deployed.deployment.is_sink() {
+        return Box::pin(SinkTask::new(launch).run());
+    }
     Box::pin(Job::new(launch).run())
 }
 
@@ -342,14 +346,7 @@ impl Job {
 
     /// A task uses its tables and its changelog as the node, and a fetch may have waited since before a right was removed.
     pub(super) fn check_rights(&self) -> Result<(), Halt> {
-        let leased = self
-            .parts
-            .client
-            .authorizer()
-            .check_lease(&self.owner, client::clock::monotonic);
-        leased.map_err(|error| Halt::Again(error.to_string()))?;
-        let allowed = crate::owner::check_rights(&self.parts.client, &self.owner, &self.name, &self.deployment);
-        allowed.map_err(|error| Halt::Again(describe(&error)))
+        self.parts.check_rights(&self.owner, &self.name, &self.deployment)
     }
 
     async fn read_and_process(
@@ -718,15 +715,7 @@ impl Job {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Halt> {
-        let permit = self.parts.cores.clone().acquire_owned().await;
-        let worked = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            work()
-        });
-        let done = worked.await.map_err(|error| match error.try_into_panic() {
-            Ok(panic) => Halt::Stop(format!("the task panicked: {}", panic_text(&*panic))),
-            Err(_) => Halt::Asked(None),
-        })?;
+        let done = self.parts.on_pool(work).await?;
         self.catalog
             .take_outage()
             .map_or(Ok(done), |reason| Err(Halt::Again(reason)))

@@ -66,6 +66,7 @@ fn deployment(name: &str, module: Digest) -> Deployment {
         limits: plugin::ModuleLimits::UNSET,
         owner: None,
         stage: None,
+        sink: None,
         first_partitions: None,
         first_offsets: Vec::new(),
         changelog_id: None,

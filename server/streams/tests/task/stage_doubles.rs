@@ -128,6 +128,7 @@ fn plugins(_: &ProcessorName, deployment: &Deployment, _: PartitionIndex) -> Res
 fn deployment(input: &str, source: Source) -> Deployment {
     let fields = r#""version":1,"from":"earliest","output":"out","paused":false,"guarantee":"exactly_once""#;
     Deployment {
+        sink: None,
         stage: Some(Stage {
             pipeline: "p".to_owned(),
             source,

@@ -1,4 +1,4 @@
-//! Plans a whole file: its topics, and then its pipelines in an order in which each finds its inputs. It changes nothing.
+//! Plans a whole file: its topics, its pipelines in an order in which each finds its inputs, and its sinks. It changes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use security::{Operation, Resource};
 
 use super::candidate::Candidate;
 use super::plan::{Plan, Planner};
+use super::sink_plan::SinkPlan;
 use super::topic_plan::internal;
 use crate::error::{Error, blocking};
 use crate::plugins::Plugins;
@@ -36,6 +37,8 @@ pub struct FilePlan {
     pub topics: Vec<TopicChange>,
     /// In the order in which they must be applied.
     pub pipelines: Vec<Plan>,
+    /// They are applied after the pipelines.
+    pub sinks: Vec<SinkPlan>,
     pub warnings: Vec<String>,
 }
 
@@ -58,15 +61,21 @@ impl Plugins {
             planner.plan_schema(subject, text).await?;
         }
         let (plugins, context) = (self.clone(), caller.clone());
-        let (topics, candidates) = blocking(move || compile(&plugins, &context, &file)).await??;
+        let (parsed, candidates) = blocking(move || compile(&plugins, &context, &file)).await??;
         let mut plan = FilePlan::default();
-        for topic in &topics {
+        for topic in &parsed.topics {
             let change = planner.plan_declared(topic, &mut plan.warnings).await?;
             plan.topics.extend(change);
+        }
+        for sink in &parsed.sinks {
+            plan.topics.extend(planner.plan_replies(sink, &candidates).await?);
         }
         for candidate in in_order(candidates) {
             planner.keep_results(&candidate, &mut plan.topics).await?;
             plan.pipelines.push(planner.preview(candidate).await?);
+        }
+        for sink in &parsed.sinks {
+            plan.sinks.push(planner.plan_sink(sink).await?.plan);
         }
         for topic in &plan.topics {
             planner.check_growth(topic, &mut plan.warnings)?;
@@ -166,7 +175,7 @@ impl Planner<'_> {
                     let remedy = "add the step `key: key` before it, so that its records are repartitioned";
                     return Err(Error::field("partitions", format!("{risk}; {remedy}")));
                 }
-                None if deployment.operation.kind() == Kind::Rekey => {}
+                None if deployment.operation.kind() == Kind::Rekey || deployment.is_sink() => {}
                 _ => warnings.push(format!("{risk}, if it keeps any; its results are then partial")),
             }
         }
@@ -175,11 +184,7 @@ impl Planner<'_> {
 }
 
 /// Reports the errors of all pipelines together.
-fn compile(
-    plugins: &Plugins,
-    caller: &CallContext,
-    file: &PipelineFile,
-) -> Result<(Vec<TopicSpec>, Vec<Candidate>), Error> {
+fn compile(plugins: &Plugins, caller: &CallContext, file: &PipelineFile) -> Result<(File, Vec<Candidate>), Error> {
     let parsed = File::parse(file.text.as_bytes()).map_err(Error::InvalidPipeline)?;
     let (mut candidates, mut errors) = (Vec::new(), Vec::<FileError>::new());
     for pipeline in &parsed.pipelines {
@@ -198,7 +203,7 @@ fn compile(
         }
     }
     match errors.is_empty() {
-        true => Ok((parsed.topics, candidates)),
+        true => Ok((parsed, candidates)),
         false => Err(Error::InvalidPipeline(errors)),
     }
 }

@@ -292,7 +292,10 @@ impl<'a> Planner<'a> {
                 "the replay adds its results to those in {to}; set `to` to a new topic to keep them apart"
             ));
         }
-        for Deployed { name, deployment, .. } in &self.processors {
+        warnings.extend(self.sinks_behind(&compiled.outputs).map(|name| {
+            format!("sink {name} delivers the results of the replay too; to avoid that, delete it, and apply it later with `start: latest`")
+        }));
+        for Deployed { name, deployment, .. } in self.processors.iter().filter(|other| !other.deployment.is_sink()) {
             if is_table && deployment.stage.as_ref().is_some_and(Stage::begins_table_before_state) {
                 continue;
             }

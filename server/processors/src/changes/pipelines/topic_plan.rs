@@ -30,7 +30,7 @@ pub(super) struct Shape {
 }
 
 impl Shape {
-    fn has_long_segments(&self) -> bool {
+    pub(super) fn has_long_segments(&self) -> bool {
         self.configs
             .get(SEGMENT_MS_KEY)
             .is_some_and(|value| has_long_segments(value))

@@ -174,6 +174,7 @@ fn id_of(text: &str) -> TopicId {
 
 fn start_runtime(folder: &Path, client: Client, placement: Arc<dyn Placement>) -> Runtime {
     Runtime::start(RuntimeParts {
+        connections: Arc::default(),
         metadata_directory: None,
         remote_registry: None,
         client,

@@ -1,1 +1,0 @@
-import{Yn as e,tn as t}from"./shared-UU7SQiA5.js";import{o as n,p as r}from"./index-CaUS9WIc.js";function i({text:i}){let[a]=e();return t(r(n(i),a))}export{i as t};

@@ -1,1 +1,0 @@
-import{h as e,j as t}from"./libraries-C4tmFJX5.js";import{Bt as n,wt as r}from"./shared-UU7SQiA5.js";var i=t();function a({subject:t,version:a,className:o=`wrap`}){let s=a===void 0?t:`${t}, version ${a}`;return!r().isServed||n.has(t)?s:(0,i.jsx)(e,{to:`/schemas/$subject`,params:{subject:t},search:{version:a},className:o,children:s})}export{a as t};

@@ -1,0 +1,46 @@
+// The drawing of a sink: its topic, the sink, its connection, and the topic for replies.
+import { formatCount } from "../format";
+import { Section } from "../parts/Head";
+import { TopicLink } from "../parts/Links";
+import type { Status } from "./requests";
+
+export function Delivery({ status: { name, from, connection, to, lag, delivered, rejected, http } }: { status: Status }) {
+  return (
+    <Section title="Delivery">
+      <ol className="steps">
+        <li>
+          <div className="topic">
+            <TopicLink topic={from} className="name" />
+          </div>
+        </li>
+        <li>
+          <div className="down">lag {formatCount(lag)}</div>
+          <div className="step" data-delivered={delivered} data-rejected={rejected}>
+            <b className="wrap">sink {name}</b>
+            <p className="quiet">
+              {formatCount(delivered)} delivered, {formatCount(rejected)} rejected
+            </p>
+          </div>
+        </li>
+        <li>
+          <div className="down mono wrap">
+            {http.method} {http.path}
+          </div>
+          <div className="step">
+            <b className="wrap">connection {connection}</b>
+          </div>
+        </li>
+        {to !== null && (
+          <li>
+            <div className="down wrap">
+              Each record, with the answer as <code>{http.reply_as}</code>
+            </div>
+            <div className="topic">
+              <TopicLink topic={to} className="name" />
+            </div>
+          </li>
+        )}
+      </ol>
+    </Section>
+  );
+}
