@@ -165,7 +165,7 @@ def a_socket_that_the_receiver_closes_is_no_failure(cluster, _admin):
         with receiver.stopped():
             pass
         sinks.send([("a", 3)])
-        status = sinks.settle("notify")
+        status = sinks.wait("notify", "shows three attempts", lambda status: len(status["attempts"]) >= 3)
         equal([True] * 3, [attempt["success"] for attempt in status["attempts"]], "the successes of the attempts")
         equal([], status["warnings"], "the warnings")
 
@@ -178,8 +178,8 @@ def status_410_stops_a_sink_until_it_is_resumed(cluster, _admin):
         sinks.send([("a", 1)])
         contains(sinks.wait_for_fault("notify", "processor_failed"), "410")
         contains(sinks.command("cluster", "health", code=1), "notify", "has stopped")
-        [fault] = until(lambda: sinks.api("GET", "stats/overview")["faults"], "the overview has a fault")
-        equal({"kind": "sink", "name": "notify"}, fault["subject"], "the subject of the fault")
+        subject = {"kind": "sink", "name": "notify"}
+        until(lambda: [fault for fault in sinks.api("GET", "stats/overview")["faults"] if fault["subject"] == subject], "the overview has it")
         equal([("orders", 1)], [(topic["name"], topic["processors"]) for topic in sinks.api("GET", "stats/topics")["topics"]], "the readers")
 
         receiver.answer = lambda _request: Response()

@@ -129,6 +129,13 @@ const pipelineSettings = createRoute({
   path: "/settings",
   component: lazyRouteComponent(() => import("./pipelines/PipelineSettingsPage"), "PipelineSettingsPage"),
 });
+const source = createRoute({
+  getParentRoute: () => root,
+  path: "/sources/$source",
+  // An open dialog must not carry over to another source.
+  remountDeps: ({ params }) => params.source,
+  component: lazyRouteComponent(() => import("./sources/SourcePage"), "SourcePage"),
+});
 const sink = createRoute({
   getParentRoute: () => root,
   path: "/sinks/$sink",
@@ -280,6 +287,7 @@ export const router = createRouter({
     newPipeline,
     editPipeline,
     pipeline.addChildren([pipelineStatus, pipelineSettings]),
+    source,
     sink,
     processors,
     processor.addChildren([status, logs, results, state, deadLetters, settings]),

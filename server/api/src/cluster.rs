@@ -117,7 +117,7 @@ pub struct ClusterFault {
     /// `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
     /// `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
     /// `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
-    /// `ignored_remote_storage`, `invalid_connections`, `processor_fault` or `worker_disconnected`.
+    /// `ignored_remote_storage`, `invalid_connections`, `source_failed`, `processor_fault` or `worker_disconnected`.
     pub code: String,
     /// `critical` if requests fail or readers are stuck now, otherwise `warning`.
     pub severity: String,

@@ -17,6 +17,7 @@ pub mod processor_status;
 pub mod processors;
 pub mod queues;
 pub mod sinks;
+pub mod sources;
 pub mod tokens;
 pub mod transactions;
 

@@ -7,8 +7,9 @@ use utoipa::ToSchema;
 
 use crate::Extensible;
 use crate::sinks::SinkPlan;
+use crate::sources::SourcePlan;
 
-/// A file with `topics`, `pipelines` and `sinks`.
+/// A file with `topics`, `sources`, `pipelines` and `sinks`.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlanFile {
@@ -70,6 +71,10 @@ pub struct FilePlan {
     #[serde(default)]
     #[schema(required)]
     pub sinks: Vec<SinkPlan>,
+    /// They are applied last.
+    #[serde(default)]
+    #[schema(required)]
+    pub sources: Vec<SourcePlan>,
     pub warnings: Vec<String>,
 }
 

@@ -154,15 +154,16 @@ pub struct Connections {
     pub connections: Vec<Connection>,
 }
 
-/// An outside system that sinks can call. It shows no value that may be a secret.
+/// An outside system that sinks can call, or that sends webhooks. It shows no value that may be a secret.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Connection {
     pub name: String,
-    /// The scheme, the host and the port of its URL.
-    pub origin: String,
+    /// The scheme, the host and the port of its URL. Null for the connection of a source.
+    #[schema(required)]
+    pub origin: Option<String>,
     /// The names of its headers.
     pub headers: Vec<String>,
-    /// How many signatures each request has.
+    /// How many keys sign or verify its requests.
     pub secrets: usize,
 }
 

@@ -4,8 +4,8 @@ use std::pin::Pin;
 
 use crate::options::ClusterArgs;
 use crate::{
-    acl, cluster, config, connection, group, health, pipeline, quota, schema, sink, token, topic, transaction, user,
-    wasm,
+    acl, cluster, config, connection, group, health, pipeline, quota, schema, sink, source, token, topic, transaction,
+    user, wasm,
 };
 
 /// A parsed command.
@@ -23,6 +23,7 @@ pub enum Command {
     Quota(quota::Verb),
     Schema(schema::SchemaArgs),
     Sink(sink::SinkArgs),
+    Source(source::SourceArgs),
     Token(token::TokenArgs),
     Topic(topic::Verb),
     Transaction(transaction::Verb),
@@ -46,6 +47,7 @@ impl Command {
             Command::Quota(verb) => Box::pin(quota::run(options, verb)),
             Command::Schema(args) => Box::pin(schema::run(options, args)),
             Command::Sink(args) => Box::pin(sink::run(options, args)),
+            Command::Source(args) => Box::pin(source::run(options, args)),
             Command::Token(args) => Box::pin(token::run(options, args)),
             Command::Topic(verb) => Box::pin(topic::run(options, verb)),
             Command::Transaction(verb) => Box::pin(transaction::run(options, verb)),

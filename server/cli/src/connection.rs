@@ -45,7 +45,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: ConnectionArgs) -> anyhow::
 
             Table::of(&document::<Connections>(&response)?.connections)
                 .column("NAME", |row| &row.name)
-                .column("ORIGIN", |row| &row.origin)
+                .column("ORIGIN", |row| cell(row.origin.as_ref()))
                 .column("HEADERS", |row| {
                     cell((!row.headers.is_empty()).then(|| joined(&row.headers, ",")))
                 })

@@ -26,6 +26,7 @@ pub mod quota;
 pub mod schema;
 pub mod security;
 pub mod sink;
+pub mod source;
 pub mod stop;
 pub mod time;
 pub mod token;

@@ -16,7 +16,7 @@ use crate::output::{Table, api_name, cell, counted, one_line, print_json, print_
 use crate::wasm::show::{WARNING_LABEL, fault_paragraph};
 
 /// In addition to `--timeout`, for a request that waits for the turn of another change.
-const CHANGE_WAIT: Duration = Duration::from_secs(60);
+pub(crate) const CHANGE_WAIT: Duration = Duration::from_secs(60);
 /// A table shows this much of an answer.
 const ANSWER_CHARACTERS_MAX: usize = 80;
 

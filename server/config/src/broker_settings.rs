@@ -232,6 +232,8 @@ pub struct BrokerSettings {
     pub controlled_shutdown: bool,
     /// `millstream.http.listeners`; empty for no gateway.
     pub http_listeners: Vec<HttpListener>,
+    /// `millstream.webhook.listeners`.
+    pub webhook_listeners: Vec<HttpListener>,
     /// `millstream.http.allowed.hosts`.
     pub http_allowed_hosts: Vec<String>,
     /// `millstream.http.cors.allowed.origins`.
@@ -310,7 +312,8 @@ impl BrokerSettings {
             auto_create_topics: values.boolean("auto.create.topics.enable")?,
             delete_topics: values.boolean("delete.topic.enable")?,
             controlled_shutdown: values.boolean("controlled.shutdown.enable")?,
-            http_listeners: http_listeners(values)?,
+            http_listeners: http_listeners(values, "millstream.http.listeners")?,
+            webhook_listeners: http_listeners(values, "millstream.webhook.listeners")?,
             http_allowed_hosts: http_allowed_hosts(values)?,
             http_cors_origins: http_cors_origins(values)?,
             http_access_log: values.boolean("millstream.http.access.log")?,
@@ -560,8 +563,7 @@ fn transactions(values: &BrokerValues) -> Result<TransactionSettings, ConfigErro
     })
 }
 
-fn http_listeners(values: &BrokerValues) -> Result<Vec<HttpListener>, ConfigError> {
-    let name = "millstream.http.listeners";
+fn http_listeners(values: &BrokerValues, name: &'static str) -> Result<Vec<HttpListener>, ConfigError> {
     let entries = values.list(name)?;
     entries
         .iter()

@@ -130,7 +130,12 @@ impl SecuritySettings {
             };
             listeners.insert(controller.to_owned(), security);
         }
-        if node.http_listeners.iter().any(|it| it.has_tls) {
+        if node
+            .http_listeners
+            .iter()
+            .chain(&node.webhook_listeners)
+            .any(|listener| listener.has_tls)
+        {
             let security =
                 ListenerSecurity::read_https(&all.of_listener(HTTP_LISTENER)).map_err(in_listener("http"))?;
             if listeners.insert(HTTP_LISTENER.to_owned(), security).is_some() {

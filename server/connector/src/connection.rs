@@ -196,14 +196,8 @@ impl Connection {
         const EXPECTED: &str = "must be keys in base64, such as the output of `echo whsec_$(openssl rand -base64 32)`";
         let secrets = list.split(|character: char| character == ',' || character.is_whitespace());
         for secret in secrets.filter(|secret| !secret.is_empty()) {
-            let encoded = secret.strip_prefix(SECRET_PREFIX).unwrap_or(secret);
-            let key = STANDARD
-                .decode(encoded)
-                .ok()
-                .filter(|key| !key.is_empty())
-                .ok_or(EXPECTED)?;
-            self.signing_keys.push(hmac::Key::new(hmac::HMAC_SHA256, &key));
-            self.secrets.add(encoded);
+            self.signing_keys.push(signing_key(secret).ok_or(EXPECTED)?);
+            self.secrets.add(secret.trim_start_matches(SECRET_PREFIX));
         }
 
         if self.signing_keys.is_empty() {
@@ -212,6 +206,12 @@ impl Connection {
             Ok(())
         }
     }
+}
+
+/// A secret of Standard Webhooks is its key in base64.
+pub(crate) fn signing_key(secret: &str) -> Option<hmac::Key> {
+    let key = STANDARD.decode(secret.trim_start_matches(SECRET_PREFIX)).ok()?;
+    (!key.is_empty()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &key))
 }
 
 /// As lenient receivers read them: decoded, in any case, also after `;`, and without the brackets of a list.

@@ -5,6 +5,8 @@
 //!            its path    its turn   headers and signatures         a verdict
 //! ```
 //! A [`Connection`] is all that a sink can reach. No path leaves its URL, and no answer shows its secrets.
+//!
+//! For a source, a [`Sender`] verifies each request, and a [`Webhook`] is the record that it becomes.
 
 mod answer;
 mod connection;
@@ -13,6 +15,8 @@ mod path;
 mod request;
 mod retention;
 mod secrets;
+mod sender;
+mod webhook;
 mod window;
 
 pub use answer::{Answer, BODY_BYTES_MAX, Body, Verdict};
@@ -21,4 +25,6 @@ pub use mapping::{Mapping, MappingError, Readable};
 pub use path::{PathError, PathTemplate};
 pub use request::{Message, Request, message_id};
 pub use retention::{Backlog, Retention};
+pub use sender::{Claim, Headers, Sender, Unverified};
+pub use webhook::{KeyRule, Webhook};
 pub use window::{Ending, Limits, Released, Ticket, Window};

@@ -1,6 +1,7 @@
 //! What a cluster stores and reports about its processors, pipelines and sinks, and the rules that judge it.
 //!
-//! - What is deployed: [`records`], [`operation`], [`pipeline`], [`sink`], [`stage`] and [`table`]. These are stored, so a change needs a migration.
+//! - What is deployed: [`records`], [`operation`], [`pipeline`], [`sink`], [`source`], [`stage`] and [`table`]. These are stored,
+//!   so a change needs a migration.
 //! - Where it runs: [`placement`] and [`assignment`].
 //! - How it is doing: [`running`], [`tally`] and [`report`], from which [`faults`] and [`pipeline_status`] are derived.
 //!
@@ -21,6 +22,7 @@ pub mod repeats;
 pub mod report;
 pub mod running;
 pub mod sink;
+pub mod source;
 pub mod stage;
 mod string_encoded;
 pub mod table;

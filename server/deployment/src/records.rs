@@ -454,6 +454,7 @@ pub enum DeploymentsKey {
     Processor(ProcessorName),
     /// A release without sinks skips it, and so cannot run it as a processor.
     Sink(ProcessorName),
+    Source(ProcessorName),
     Pipeline(PipelineName),
     Topic(TopicName),
     Redrive(ProcessorName),
@@ -508,6 +509,7 @@ impl DeploymentsKey {
         Bytes::from(match self {
             DeploymentsKey::Processor(name) => format!("processor/{name}"),
             DeploymentsKey::Sink(name) => format!("sink/{name}"),
+            DeploymentsKey::Source(name) => format!("source/{name}"),
             DeploymentsKey::Pipeline(name) => format!("pipeline/{name}"),
             DeploymentsKey::Redrive(name) => format!("redrive/{name}"),
             DeploymentsKey::Output(name) => format!("output/{name}"),
@@ -522,6 +524,7 @@ impl DeploymentsKey {
         let decoded = match key.split_once('/') {
             Some(("processor", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Processor),
             Some(("sink", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Sink),
+            Some(("source", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Source),
             Some(("pipeline", name)) => PipelineName::new(name).ok().map(DeploymentsKey::Pipeline),
             Some(("redrive", name)) => ProcessorName::new(name).ok().map(DeploymentsKey::Redrive),
             Some(("topic", name)) => TopicName::new(name).ok().map(DeploymentsKey::Topic),

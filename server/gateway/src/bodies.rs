@@ -3,6 +3,7 @@
 mod data;
 mod encoding;
 mod streamed;
+mod webhook;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -27,6 +28,7 @@ use tokio::time::{Instant, timeout};
 pub(crate) use self::data::DataBody;
 use self::encoding::{ContentEncoding, utf8_text};
 pub(crate) use self::streamed::StreamedBody;
+pub(crate) use self::webhook::WebhookBody;
 use crate::gateway::{BODY_PERMIT_BYTES, Gateway};
 use crate::problem::Problem;
 
@@ -235,11 +237,18 @@ async fn gather(
     Ok((bytes.freeze(), memory))
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pool {
+    Shared,
+    Data,
+    Webhooks,
+}
+
 /// The memory that one body is charged for. It is released on drop.
 struct BodyMemory {
     /// `None` if `held` already covers the largest body.
     gateway: Option<Gateway>,
-    is_for_data: bool,
+    pool: Pool,
     held: Option<OwnedSemaphorePermit>,
     charge: Charge,
 }
@@ -249,7 +258,7 @@ impl BodyMemory {
     fn shared(gateway: &Gateway) -> Self {
         BodyMemory {
             gateway: Some(gateway.clone()),
-            is_for_data: false,
+            pool: Pool::Shared,
             held: None,
             charge: Purpose::HttpBodies.account().charge(0),
         }
@@ -258,7 +267,7 @@ impl BodyMemory {
     /// An empty share of the memory for `ingest`.
     fn for_data(gateway: &Gateway) -> Self {
         BodyMemory {
-            is_for_data: true,
+            pool: Pool::Data,
             ..BodyMemory::shared(gateway)
         }
     }
@@ -267,17 +276,17 @@ impl BodyMemory {
     fn reserved(slot: OwnedSemaphorePermit, bytes: usize) -> Self {
         BodyMemory {
             gateway: None,
-            is_for_data: false,
+            pool: Pool::Shared,
             held: Some(slot),
             charge: Purpose::HttpBodies.account().charge(bytes),
         }
     }
 
     fn pool<'a>(&self, gateway: &'a Gateway) -> &'a Arc<Semaphore> {
-        if self.is_for_data {
-            &gateway.data_bodies
-        } else {
-            &gateway.bodies
+        match self.pool {
+            Pool::Shared => &gateway.bodies,
+            Pool::Data => &gateway.data_bodies,
+            Pool::Webhooks => &gateway.webhook_bodies,
         }
     }
 
@@ -298,6 +307,8 @@ impl BodyMemory {
         let pool = self.pool(gateway);
         let permit = match pool.clone().try_acquire_many_owned(owed) {
             Ok(permit) => permit,
+            // A stranger must not make the writes of others give way.
+            Err(_) if self.pool == Pool::Webhooks => return Err(overloaded()),
             Err(_) => Box::pin(await_memory(gateway, pool, owed)).await?,
         };
         match &mut self.held {
@@ -309,7 +320,7 @@ impl BodyMemory {
 
     /// Only files can be refused. All other bodies together are small, and must not wait for a file.
     fn charge_budget(&mut self, bytes: usize) -> Result<(), Problem> {
-        if !self.is_for_data {
+        if self.pool != Pool::Data {
             self.charge.set(bytes);
             return Ok(());
         }

@@ -17,6 +17,7 @@ pub(crate) struct ConnectionEnds {
     pub(crate) certified: Option<Principal>,
     pub(crate) local: SocketAddr,
     pub(crate) unsent: Unsent,
+    pub(crate) is_for_webhooks: bool,
 }
 
 impl ConnectionEnds {

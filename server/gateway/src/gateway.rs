@@ -154,6 +154,8 @@ pub struct Shared {
     pub(crate) bodies: Arc<Semaphore>,
     /// The same for `ingest`.
     pub(crate) data_bodies: Arc<Semaphore>,
+    /// The same for large webhooks.
+    pub(crate) webhook_bodies: Arc<Semaphore>,
     pub(crate) topic_rules: TopicRules,
     /// Permits for module uploads.
     pub(crate) uploads: Arc<Semaphore>,
@@ -229,6 +231,7 @@ impl Shared {
             access_log: parts.access_log,
             bodies: Arc::new(Semaphore::new(permits(parts.limits.bodies_bytes_max))),
             data_bodies: Arc::new(Semaphore::new(permits(parts.limits.data_bytes_max))),
+            webhook_bodies: Arc::new(Semaphore::new(permits(parts.limits.bodies_bytes_max))),
             topic_rules: TopicRules::default(),
             uploads: Arc::new(Semaphore::new(parts.limits.uploads_max.max(1))),
             streams: Arc::new(Semaphore::new(parts.limits.streams_max)),

@@ -2,7 +2,7 @@
 //!
 //! Any web page can make a browser send requests to a local port. The guard therefore checks `Host` (against DNS
 //! rebinding) and `Origin`, and requires modifying requests to use a content type that triggers a CORS preflight. Only `ingest`
-//! takes any type, from senders that are not web pages.
+//! takes any type, from senders that are not web pages. A webhook has a signature in place of these checks and of a login.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -40,6 +40,7 @@ const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-
 /// Content types that need no preflight ("CORS-safelisted" in the Fetch standard).
 const SIMPLE_CONTENT_TYPES: [&str; 3] = ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
 const INGEST_ROUTE: &str = "/api/v1/topics/{topic}/ingest";
+const WEBHOOK_ROUTE: &str = "/hooks/{name}";
 const RECORDS_ROUTES: [&str; 7] = [
     "/api/v1/queues/{group}/receive",
     "/api/v1/groups/{group}/consumers/{name}/poll",
@@ -99,6 +100,7 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
     let mut checked = check(&request, route, gateway);
     if checked.is_ok()
         && preflight.is_none()
+        && route != WEBHOOK_ROUTE
         && (!gateway.authenticator.is_off() || request.headers().contains_key(CALLER))
     {
         let (mut head, mut body) = request.into_parts();
@@ -130,7 +132,7 @@ pub(crate) async fn finish(endpoint: Arc<Endpoint>, mut request: Request) -> Res
     if compresses {
         response = Box::pin(compression::gzip(response)).await;
     }
-    add_challenge(&mut response, is_from_page);
+    add_challenge(&mut response, is_from_page || route == WEBHOOK_ROUTE);
     let headers = response.headers_mut();
     if let Some(wanted) = registry_type
         && headers.get(CONTENT_TYPE).is_some_and(|given| given == REGISTRY_JSON)
@@ -217,7 +219,7 @@ pub(crate) fn has_records(route: &str, method: &Method, rest_proxy: Option<Versi
     match rest_proxy {
         Some(Version::Registry) => false,
         Some(_) => route.contains("/records") || (method == Method::POST && route.starts_with("/topics/")),
-        None => route == INGEST_ROUTE || RECORDS_ROUTES.contains(&route),
+        None => [INGEST_ROUTE, WEBHOOK_ROUTE].contains(&route) || RECORDS_ROUTES.contains(&route),
     }
 }
 
@@ -235,6 +237,7 @@ fn needs_plugins(route: &str) -> bool {
         "/api/v1/pipelines",
         "/api/v1/processors",
         "/api/v1/sinks",
+        "/api/v1/sources",
         "/api/v1/stats/processors",
         "/api/v1/topics/{topic}/usage",
         "/api/v1/topics/{topic}/plugins",
@@ -281,7 +284,7 @@ fn as_problem(mut response: Response, id: &str, rest_proxy: Option<Version>) -> 
 fn check(request: &Request, route: &str, gateway: &Shared) -> Result<(), Problem> {
     check_header_size(request, gateway.limits.header_bytes_max)?;
     // Load balancers probe with any `Host` or none. The health routes expose no data and change nothing.
-    if route.starts_with("/health/") {
+    if route.starts_with("/health/") || route == WEBHOOK_ROUTE {
         return Ok(());
     }
     let local_port = Some(ConnectionEnds::of(request.extensions()).local.port());
@@ -337,7 +340,7 @@ pub(crate) fn require_content_type(request: &Request, gateway: &Shared) -> Resul
     }
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let usual = match route {
-        Some("/api/v1/pipelines/{name}") => "application/yaml",
+        Some("/api/v1/pipelines/{name}" | "/api/v1/sinks/{name}" | "/api/v1/sources/{name}") => "application/yaml",
         Some(INGEST_ROUTE) if !may_be_from_foreign_page(request.headers(), gateway) => return Ok(()),
         Some("/api/v1/topics/{topic}/records") => {
             return Err(unsupported(

@@ -9,6 +9,7 @@ mod groups;
 mod plugins;
 mod route;
 mod sinks;
+mod sources;
 mod transactions;
 
 use std::time::Instant;
@@ -101,6 +102,7 @@ impl Metrics {
         figures.extend(transactions::figures(&gateway.monitor.blocking_stats()));
         figures.extend(plugins::figures(&gateway.plugins, &gateway.coders, gateway.node_id));
         figures.extend(sinks::figures(&gateway.plugins, gateway.node_id));
+        figures.extend(sources::figures(&gateway.plugins));
         let (versions, skipped) = gateway.plugins.registry.counts();
         let help = "Versions in the schema registry, with the soft-deleted ones.";
         figures.push(Figure::gauge("millstream_schema_versions", help, versions as f64));

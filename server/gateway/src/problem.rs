@@ -556,6 +556,7 @@ impl From<processors::Error> for Problem {
                     Refusal::UnknownPipeline => (StatusCode::NOT_FOUND, "unknown_pipeline"),
                     Refusal::UnknownProcessor => (StatusCode::NOT_FOUND, "unknown_processor"),
                     Refusal::UnknownSink => (StatusCode::NOT_FOUND, "unknown_sink"),
+                    Refusal::UnknownSource => (StatusCode::NOT_FOUND, "unknown_source"),
                     Refusal::UnknownTopic => (StatusCode::UNPROCESSABLE_ENTITY, "unknown_topic"),
                     Refusal::WrongWorld => (StatusCode::UNPROCESSABLE_ENTITY, "wrong_world"),
                 };

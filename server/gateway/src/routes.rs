@@ -27,6 +27,7 @@ pub mod time_field;
 mod timeline;
 mod truncate;
 pub mod ui;
+mod webhook;
 
 use std::collections::BTreeMap;
 

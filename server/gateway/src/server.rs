@@ -16,6 +16,7 @@ use axum::extract::Request;
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
+use deployment::source::HOOKS_PATH;
 use futures_util::{FutureExt, TryFutureExt};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -35,6 +36,7 @@ use tower_service::Service;
 use crate::authentication::{Logins, tokens};
 use crate::connection::ConnectionEnds;
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
+use crate::problem::Problem;
 use crate::receipt::Receipt;
 use crate::response_memory::Unsent;
 use crate::routes::{self, Route};
@@ -68,6 +70,8 @@ const NEEDS_TLS: &[u8] =
 pub struct Listener {
     pub socket: TcpListener,
     pub gate: Arc<Gate>,
+    /// It serves no other route, so it can be public while the API is not.
+    pub is_for_webhooks: bool,
 }
 
 /// Serves HTTP until `stop` becomes true or its sender is dropped, then lets in-flight requests finish.
@@ -94,6 +98,7 @@ pub async fn serve(
     let listeners = listeners.into_iter().map(|socket| Listener {
         socket,
         gate: gate.clone(),
+        is_for_webhooks: false,
     });
     let mut server = Server::start(listeners.collect(), probes, stop)?;
     server.open(parts, routes);
@@ -270,6 +275,12 @@ fn is_probe(request: &[u8]) -> bool {
     matches!(path, Some(b"/health/live" | b"/health/ready" | b"/metrics"))
 }
 
+/// Any other path would reach the check of logins.
+fn is_webhook(path: &str) -> bool {
+    path.strip_prefix(HOOKS_PATH)
+        .is_some_and(|name| !name.is_empty() && !name.contains('/'))
+}
+
 /// Accepts connections on one listener. Returns once they have all closed after shutdown.
 async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
     let (mut connections, mut lobby) = (JoinSet::new(), Lobby::default());
@@ -281,7 +292,14 @@ async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver
         };
         match accepted {
             Ok((stream, client)) => lobby.spawn(&mut connections, client.ip(), |seat| {
-                admit(stream, seat, listener.gate.clone(), front.clone(), stop.clone())
+                admit(
+                    stream,
+                    seat,
+                    listener.gate.clone(),
+                    listener.is_for_webhooks,
+                    front.clone(),
+                    stop.clone(),
+                )
             }),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept an HTTP connection");
@@ -299,7 +317,14 @@ async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver
 }
 
 /// Serves a connection once it has passed the handshake, has begun a request, and finds room.
-async fn admit(stream: TcpStream, seat: Seat, gate: Arc<Gate>, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
+async fn admit(
+    stream: TcpStream,
+    seat: Seat,
+    gate: Arc<Gate>,
+    is_for_webhooks: bool,
+    front: Arc<Front>,
+    mut stop: watch::Receiver<bool>,
+) {
     let (Ok(remote), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
@@ -333,6 +358,7 @@ async fn admit(stream: TcpStream, seat: Seat, gate: Arc<Gate>, front: Arc<Front>
         certified,
         local,
         unsent: Unsent::default(),
+        is_for_webhooks,
     };
     // The box keeps the task of a silent connection small.
     Box::pin(connection(stream, &ends, gate.tls.is_some(), &front, admission, stop)).await;
@@ -369,6 +395,11 @@ async fn connection(
         replace_receipt(None);
         request.extensions_mut().insert(ends.clone());
         let answer = match front.router() {
+            _ if ends.is_for_webhooks && !is_webhook(request.uri().path()) => {
+                let problem =
+                    Problem::of_status(StatusCode::NOT_FOUND, format!("this port serves only {HOOKS_PATH}NAME"));
+                std::future::ready(Ok(problem.document())).boxed().right_future()
+            }
             Some(mut router) => router.call(request).left_future(),
             None => front.answer_early(request.map(Body::new), ends).boxed().right_future(),
         };

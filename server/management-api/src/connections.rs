@@ -11,6 +11,7 @@ use gateway::bodies::{SmallBody, expect_nothing};
 use gateway::problem::{Document, Problem};
 use gateway::routes::Rule;
 use gateway::routes::parameters::{Caller, Named};
+use processors::connections::Outside;
 use security::Operation::Describe;
 
 /// List this node's connections
@@ -22,14 +23,22 @@ use security::Operation::Describe;
     responses((status = 200, description = "The connections", body = Connections))
 )]
 pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller) -> Json<Connections> {
-    let mut endpoints = gateway.plugins.connections.all();
-    endpoints.retain(|name, _| gateway.allows(&context, Rule::Connection(Describe), name));
+    let mut known = gateway.plugins.connections.all();
+    known.retain(|name, _| gateway.allows(&context, Rule::Connection(Describe), name));
 
-    let connections = endpoints.into_iter().map(|(name, endpoint)| Connection {
-        name,
-        origin: endpoint.connection.origin(),
-        headers: endpoint.connection.header_names().map(str::to_owned).collect(),
-        secrets: endpoint.connection.signing_key_count(),
+    let connections = known.into_iter().map(|(name, outside)| match outside {
+        Outside::Receiver(endpoint) => Connection {
+            name,
+            origin: Some(endpoint.connection.origin()),
+            headers: endpoint.connection.header_names().map(str::to_owned).collect(),
+            secrets: endpoint.connection.signing_key_count(),
+        },
+        Outside::Sender(sender) => Connection {
+            name,
+            origin: None,
+            headers: Vec::new(),
+            secrets: sender.secret_count(),
+        },
     });
     Json(Connections {
         connections: connections.collect(),
@@ -61,10 +70,15 @@ pub(crate) async fn check(
         Problem::new(
             StatusCode::NOT_FOUND,
             "unknown_connection",
-            format!("this node has no connection {name}"),
+            format!("this node has no connection {name} with a URL"),
         )
     };
-    let endpoint = gateway.plugins.connections.get(&name).ok_or_else(unknown)?;
+    let endpoint = gateway
+        .plugins
+        .connections
+        .get(&name)
+        .and_then(Outside::receiver)
+        .ok_or_else(unknown)?;
     let origin = endpoint.connection.origin();
 
     let start = Instant::now();

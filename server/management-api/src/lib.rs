@@ -1,4 +1,4 @@
-//! The HTTP routes that manage and monitor the cluster, its topics, groups, accounts, processors, pipelines and sinks.
+//! The HTTP routes that manage and monitor the cluster, its topics, groups, accounts, processors, pipelines, sources and sinks.
 //!
 //! They run on [`gateway`]'s server. They mostly wait for other nodes, so a release build optimises them for size.
 
@@ -24,6 +24,7 @@ mod replicas;
 mod reprocessing;
 mod routes;
 mod sinks;
+mod sources;
 mod stats;
 mod topic_plugin_trial;
 mod topic_plugins;

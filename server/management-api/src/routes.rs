@@ -9,8 +9,8 @@ use crate::accounts::{acls, client_quotas, login, tokens, users, whoami};
 use crate::reprocessing::{comparison, replay, rollback, shadow};
 use crate::{
     cluster, configs, connections, group_reset, groups, memory_use, modules, pipelines, processor_logs,
-    processor_state, processor_status, processor_trial, processors, queues, rejections, replicas, sinks, stats,
-    topic_plugin_trial, topic_plugins, topic_usage, topics, transactions,
+    processor_state, processor_status, processor_trial, processors, queues, rejections, replicas, sinks, sources,
+    stats, topic_plugin_trial, topic_plugins, topic_usage, topics, transactions,
 };
 
 gateway::documented_routes! {
@@ -101,6 +101,10 @@ gateway::documented_routes! {
     post "/api/v1/sinks/{name}/resume" => sinks::resume, Processor(Alter);
     post "/api/v1/sinks/{name}/skip" => sinks::skip, Processor(Alter);
     post "/api/v1/sinks/{name}/redrive" => sinks::redrive, Processor(Alter);
+    get "/api/v1/sources" => sources::list, Filtered;
+    put "/api/v1/sources/{name}" => sources::apply, Processor(Alter);
+    delete "/api/v1/sources/{name}" => sources::delete, Processor(Alter);
+    get "/api/v1/sources/{name}/status" => sources::status, Processor(Describe);
     get "/api/v1/connections" => connections::list, Filtered;
     post "/api/v1/connections/{name}/check" => connections::check, Connection(Alter);
     get "/api/v1/topics/{topic}/plugins" => topic_plugins::describe, Topic(DescribeConfigs);

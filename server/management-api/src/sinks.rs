@@ -41,14 +41,15 @@ impl FromRequestParts<Gateway> for NamedSink {
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
         let Named(name) = Named::from_request_parts(parts, gateway).await?;
-        let invalid =
-            |detail: String| Problem::unprocessable("invalid_sink_name", detail.replace("a pipeline", "a sink"));
-
-        PipelineName::new(&name).map_err(|error| invalid(error.to_string()))?;
-        ProcessorName::new(name)
-            .map(NamedSink)
-            .map_err(|error| invalid(error.to_string()))
+        name_of("a sink", "invalid_sink_name", name).map(NamedSink)
     }
+}
+
+/// The names of sinks and sources follow the rule for those of pipelines.
+pub(crate) fn name_of(noun: &str, code: &'static str, name: String) -> Result<ProcessorName, Problem> {
+    let invalid = |detail: String| Problem::unprocessable(code, detail.replace("a pipeline", noun));
+    PipelineName::new(&name).map_err(|error| invalid(error.to_string()))?;
+    ProcessorName::new(name).map_err(|error| invalid(error.to_string()))
 }
 
 #[derive(Deserialize, IntoParams)]

@@ -21,6 +21,8 @@ pub(crate) struct TopicUsage {
     groups: Vec<TopicReader>,
     queues: Vec<TopicQueue>,
     processors: Vec<TopicProcessor>,
+    /// The names of the sources that write it.
+    sources: Vec<String>,
     plugins: Vec<TopicPluginUse>,
     /// False if a coordinator did not answer, so that groups may be missing.
     complete: bool,
@@ -129,7 +131,14 @@ pub(crate) async fn usage(
             lag: complete_sum(rows.map(|it| it.lag)),
         })
     });
+
+    let mut sources = gateway.plugins.sources();
+    sources.retain(|deployed| {
+        let is_written = deployed.source.to == topic || deployed.name.dead_letter_topic() == topic;
+        is_written && gateway.allows(&context, Rule::Processor(Describe), deployed.name.as_str())
+    });
     Ok(Json(TopicUsage {
+        sources: sources.iter().map(|deployed| deployed.name.to_string()).collect(),
         groups: groups.collect(),
         queues: queues.collect(),
         processors: gateway

@@ -94,9 +94,11 @@ pub(crate) enum Verb {
     Apply(cli::pipeline::ApplyArgs),
     /// Test, monitor, pause, replay and delete pipelines. `apply` creates and changes them.
     Pipeline(cli::pipeline::PipelineArgs),
+    /// Monitor and delete sources, which write webhooks to topics. `apply` creates and changes them.
+    Source(cli::source::SourceArgs),
     /// Monitor, pause and delete sinks, and handle their failed records. `apply` creates and changes them.
     Sink(cli::sink::SinkArgs),
-    /// List and check the outside systems that sinks can call.
+    /// List and check the outside systems of sinks and sources.
     Connection(cli::connection::ConnectionArgs),
     /// Build and test plugins for pipelines and topics, and manage single processors.
     Wasm(cli::wasm::WasmArgs),

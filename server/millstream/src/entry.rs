@@ -69,6 +69,7 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Plan(args) => Command::Plan(args),
             Verb::Apply(args) => Command::Apply(args),
             Verb::Pipeline(args) => Command::Pipeline(args),
+            Verb::Source(args) => Command::Source(args),
             Verb::Sink(args) => Command::Sink(args),
             Verb::Connection(args) => Command::Connection(args),
             Verb::Wasm(args) => Command::Wasm(args),

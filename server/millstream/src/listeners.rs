@@ -29,6 +29,7 @@ pub(crate) struct Listeners {
     pub(crate) broker: Vec<Listener>,
     pub(crate) controller: Vec<Listener>,
     pub(crate) http: Vec<gateway::Listener>,
+    pub(crate) webhooks: Vec<gateway::Listener>,
 }
 
 /// The endpoints that this node advertises.
@@ -58,11 +59,17 @@ impl Listeners {
         } else {
             &[]
         };
+        let webhooks = if settings.roles.broker {
+            &settings.webhook_listeners[..]
+        } else {
+            &[]
+        };
         let protection = &config.protection;
         let listeners = Listeners {
             broker: bind(&settings.listeners.broker, &limits, protection).await?,
             controller: bind(&settings.listeners.controller, &limits, protection).await?,
             http: bind_http(http, || protection.gate(HTTP_LISTENER))?,
+            webhooks: bind_webhooks(webhooks, protection)?,
         };
         listeners.check_open(protection)?;
         Ok(listeners)
@@ -123,6 +130,11 @@ impl Listeners {
             .chain(&self.controller)
             .map(Listener::metrics)
             .collect()
+    }
+
+    /// The sockets for the HTTP server.
+    pub(crate) fn take_http(&mut self) -> Vec<gateway::Listener> {
+        self.http.drain(..).chain(self.webhooks.drain(..)).collect()
     }
 
     /// The base URL at which a local client reaches the first HTTP listener.
@@ -205,8 +217,18 @@ pub(crate) fn bind_http(
         bound.push(gateway::Listener {
             socket: socket.with_context(|| format!("cannot bind the HTTP listener to {address}"))?,
             gate: if *has_tls { tls_gate() } else { Arc::default() },
+            is_for_webhooks: false,
         });
     }
+    Ok(bound)
+}
+
+pub(crate) fn bind_webhooks(
+    settings: &[HttpListener],
+    protection: &Protection,
+) -> anyhow::Result<Vec<gateway::Listener>> {
+    let mut bound = bind_http(settings, || protection.gate(HTTP_LISTENER))?;
+    bound.iter_mut().for_each(|listener| listener.is_for_webhooks = true);
     Ok(bound)
 }
 

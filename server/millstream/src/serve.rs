@@ -213,7 +213,7 @@ impl Node {
         let (http_url, hosts) = (listeners.http_url(), allowed_hosts(settings, &advertised));
         let kafka = listeners.metrics();
         let http = Http::start(
-            std::mem::take(&mut listeners.http),
+            listeners.take_http(),
             kafka,
             settings,
             hosts,

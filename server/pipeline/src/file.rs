@@ -1,4 +1,4 @@
-//! The file that describes topics, pipelines and sinks.
+//! The file that describes topics, sources, pipelines and sinks.
 //!
 //! Reading it checks everything that needs neither a module nor a cluster. It reports all errors that do not follow from
 //! another one, each with its line and column.
@@ -23,6 +23,7 @@ pub mod table;
 #[cfg(test)]
 mod tests;
 mod text;
+mod webhook;
 
 use std::collections::BTreeMap;
 
@@ -35,6 +36,7 @@ use self::reader::Reader;
 
 pub use self::error::FileError;
 pub use self::sink::Sink;
+pub use self::webhook::Source;
 pub use deployment::pipeline::NAME_LENGTH_MAX;
 
 /// The JSON Schema of a file, for editors.
@@ -42,7 +44,7 @@ pub const SCHEMA: &str = include_str!("../../../openapi/pipelines.schema.json");
 
 /// The largest file. Aliases may repeat as much again.
 pub const FILE_BYTES_MAX: usize = 256 << 10;
-/// The most pipelines in a file, and the most sinks.
+/// The most pipelines in a file, and the most sources and sinks.
 pub const PIPELINES_MAX: usize = 100;
 /// The most topics that a file declares, and the most schemas.
 pub const TOPICS_MAX: usize = 1000;
@@ -62,6 +64,7 @@ pub struct File {
     pub topics: Vec<TopicSpec>,
     /// Each subject, and the path of its schema relative to the file.
     pub schemas: Vec<(String, String)>,
+    pub sources: Vec<Source>,
     pub pipelines: Vec<Pipeline>,
     pub sinks: Vec<Sink>,
 }

@@ -17,6 +17,7 @@ pub(crate) mod releases;
 mod reprocessing;
 mod shadow;
 mod sinks;
+mod sources;
 mod start;
 mod topic_ids;
 mod topics;
@@ -31,6 +32,7 @@ use client::conditional::Append;
 use deployment::dead_letter::RedriveProgress;
 use deployment::pipeline::{PipelineName, StoredPipeline};
 use deployment::records::{DEPLOYMENTS_TOPIC, DeploymentsKey, encode_value};
+use deployment::source::Source;
 use deployment::write_rules::VALIDATORS_TOPIC;
 use deployment::{Deployment, ProcessorName, TopicPlugins};
 use model::{BrokerId, Offset, TopicName};
@@ -46,7 +48,7 @@ pub(crate) use bindings::check_takes_validator;
 pub use deploying::Omitted;
 pub(crate) use deploying::check_parameters;
 pub(crate) use pipelines::TABLE_REPLAYS_MAX;
-pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, SinkPlan, TopicChange};
+pub use pipelines::{FilePlan, PipelineFile, PipelineText, Plan, PlanAction, SinkPlan, SourcePlan, TopicChange};
 pub use reprocessing::ShadowChanges;
 pub use shadow::Shadow;
 pub use sinks::SinkText;
@@ -189,7 +191,17 @@ impl<'a> Writer<'a> {
             topics::ensure_internal_topic(self, &marker).await?;
         }
         let key = DeploymentsKey::Topic(topic.clone()).encode();
-        self.write_deployments(vec![(key, plugins.map(encode_value))]).await?;
+        self.write_for_requests((key, plugins.map(encode_value))).await
+    }
+
+    async fn write_source(&mut self, name: &ProcessorName, source: Option<&Source>) -> Result<(), Error> {
+        let key = DeploymentsKey::Source(name.clone()).encode();
+        self.write_for_requests((key, source.map(encode_value))).await
+    }
+
+    /// Returns when the requests with records see the change on every node.
+    async fn write_for_requests(&mut self, entry: Entry) -> Result<(), Error> {
+        self.write_deployments(vec![entry]).await?;
         if self.holder.is_some() {
             tokio::time::sleep(crate::recent_lookup::LOOKUP_VALID_FOR).await;
         }

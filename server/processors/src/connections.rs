@@ -1,4 +1,4 @@
-//! The outside systems that this node may call, and the calls themselves. The binary reads their definitions.
+//! The outside systems that this node may call or be called by, and its own calls. The binary reads their definitions.
 //!
 //! Invariants:
 //! - A socket is opened only to the host of a connection, and no redirect is followed. A node without connections calls nobody.
@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::Connector;
 use client::http::Connection as Socket;
-use connector::{Answer, BODY_BYTES_MAX, Body, Connection, Message};
+use connector::{Answer, BODY_BYTES_MAX, Body, Connection, Message, Sender};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, RETRY_AFTER};
@@ -27,9 +27,16 @@ const CHECK_WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub struct Connections {
-    endpoints: RwLock<BTreeMap<String, Arc<Endpoint>>>,
+    by_name: RwLock<BTreeMap<String, Outside>>,
     /// Why the definitions could not be read again. The earlier ones then stay.
     failure: Mutex<Option<String>>,
+}
+
+/// The system behind a connection. One that sinks call sends no webhooks, so nobody can pass a sink's signed request off as one.
+#[derive(Clone)]
+pub enum Outside {
+    Receiver(Arc<Endpoint>),
+    Sender(Arc<Sender>),
 }
 
 /// A connection with its open sockets.
@@ -42,19 +49,22 @@ pub struct Endpoint {
 
 impl Connections {
     #[must_use]
-    pub fn get(&self, name: &str) -> Option<Arc<Endpoint>> {
-        let endpoints = self.endpoints.read().unwrap_or_else(PoisonError::into_inner);
-        endpoints.get(name).cloned()
+    pub fn get(&self, name: &str) -> Option<Outside> {
+        self.by_name
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(name)
+            .cloned()
     }
 
     #[must_use]
-    pub fn all(&self) -> BTreeMap<String, Arc<Endpoint>> {
-        self.endpoints.read().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn all(&self) -> BTreeMap<String, Outside> {
+        self.by_name.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The next attempt of each sink uses them.
-    pub fn replace(&self, endpoints: BTreeMap<String, Arc<Endpoint>>) {
-        *self.endpoints.write().unwrap_or_else(PoisonError::into_inner) = endpoints;
+    /// The next attempt of each sink uses them, and so does the next webhook.
+    pub fn replace(&self, connections: BTreeMap<String, Outside>) {
+        *self.by_name.write().unwrap_or_else(PoisonError::into_inner) = connections;
     }
 
     #[must_use]
@@ -68,8 +78,18 @@ impl Connections {
 
     /// Call it now and then.
     pub fn close_idle_sockets(&self) {
-        for endpoint in self.all().values() {
+        for endpoint in self.all().into_values().filter_map(Outside::receiver) {
             endpoint.idle().retain(|(since, _)| since.elapsed() < IDLE_TIME_MAX);
+        }
+    }
+}
+
+impl Outside {
+    #[must_use]
+    pub fn receiver(self) -> Option<Arc<Endpoint>> {
+        match self {
+            Outside::Receiver(endpoint) => Some(endpoint),
+            Outside::Sender(_) => None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The contents of the deployments topic: processors and pipelines by name, and plugins by topic.
+//! The contents of the deployments topic: processors, pipelines and sources by name, and plugins by topic.
 //!
 //! Logs and metrics are stored by processor name. They are kept across versions and removed when the processor is
 //! deleted.
@@ -29,6 +29,7 @@ use tracing::{info, warn};
 
 use crate::modules::Modules;
 use crate::reports::Reports;
+use crate::sources::DeployedSource;
 use crate::tasks::TaskBoard;
 use crate::validator_pool::ValidatorPool;
 
@@ -54,6 +55,7 @@ pub(crate) struct Processor {
 struct State {
     processors: BTreeMap<ProcessorName, Processor>,
     pipelines: BTreeMap<PipelineName, Arc<StoredPipeline>>,
+    sources: BTreeMap<ProcessorName, Arc<DeployedSource>>,
     topics: BTreeMap<TopicName, Arc<TopicPlugins>>,
     validators: BTreeMap<TopicName, Arc<ValidatorPool>>,
     redrives: BTreeMap<ProcessorName, RedriveProgress>,
@@ -128,6 +130,16 @@ impl Deployments {
     pub(crate) fn pipeline(&self, name: &PipelineName) -> Option<DeployedPipeline> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         state.pipeline(name)
+    }
+
+    pub(crate) fn sources(&self) -> Vec<Arc<DeployedSource>> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.sources.values().cloned().collect()
+    }
+
+    pub(crate) fn source(&self, name: &ProcessorName) -> Option<Arc<DeployedSource>> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.sources.get(name).cloned()
     }
 
     pub(crate) fn output_history(&self, topic: &TopicName) -> Option<StoredHistory> {
@@ -286,6 +298,14 @@ impl State {
             }
             (DeploymentsKey::Pipeline(name), Some(value)) => {
                 self.pipelines.insert(name, Arc::new(decode_value(value)?));
+            }
+            (DeploymentsKey::Source(name), None) => {
+                self.sources.remove(&name);
+            }
+            (DeploymentsKey::Source(name), Some(value)) => {
+                let earlier = self.sources.get(&name).map(Arc::as_ref);
+                let deployed = DeployedSource::new(name.clone(), decode_value(value)?, earlier);
+                self.sources.insert(name, Arc::new(deployed));
             }
             (DeploymentsKey::Redrive(name), None) => {
                 self.redrives.remove(&name);

@@ -68,6 +68,7 @@ pub enum Refusal {
     UnknownPipeline,
     UnknownProcessor,
     UnknownSink,
+    UnknownSource,
     UnknownTopic,
     WrongWorld,
 }

@@ -70,6 +70,7 @@ impl Plugins {
             )
             .caused_by(&[id])
         }));
+        found.extend(self.source_faults());
         found.extend(self.unenforced_validators());
         found
     }

@@ -1,4 +1,4 @@
-//! Modules, deployments, pipelines, sinks, the tasks that run them, dead letters and topic plugins.
+//! Modules, deployments, pipelines, sources, sinks, the tasks that run them, dead letters and topic plugins.
 //!
 //! The crate reaches its cluster only through [`client`] and a [`deployment::placement::Placement`].
 //!
@@ -36,6 +36,7 @@ mod runtime;
 mod schema_use;
 mod scripts;
 mod sinks;
+pub mod sources;
 mod tasks;
 mod topic_limits;
 mod trials;
@@ -44,8 +45,8 @@ mod worker;
 mod written;
 
 pub use changes::{
-    FilePlan, Omitted, PipelineFile, PipelineText, Plan, PlanAction, Shadow, ShadowChanges, SinkPlan, SinkText, Stored,
-    TopicChange, check_time,
+    FilePlan, Omitted, PipelineFile, PipelineText, Plan, PlanAction, Shadow, ShadowChanges, SinkPlan, SinkText,
+    SourcePlan, Stored, TopicChange, check_time,
 };
 pub use error::{Error, Refusal, blocking};
 pub use plugins::Plugins;

@@ -1,8 +1,9 @@
-//! The rights that a processor needs, and the caller on whose behalf it runs.
+//! The rights that a processor, a sink or a source needs, and the caller on whose behalf it runs.
 
 use client::{CallContext, Client};
 use deployment::records::Owner;
 use deployment::sink::stand_in_topic;
+use deployment::source::Source;
 use deployment::{Deployment, ProcessorName};
 use model::TopicName;
 use security::Operation::{self, Alter, Create, Describe, Read, Write};
@@ -43,31 +44,49 @@ impl<'a> Adoption<'a> {
     }
 
     pub(crate) async fn add(&mut self, name: &ProcessorName, deployment: &mut Deployment) {
-        let (client, CallContext { principal, address, .. }) = (self.client, self.caller);
-        deployment.owner = (!principal.is_anonymous() || client.authorizer().has_policy()).then(|| Owner {
-            kind: principal.kind.to_string(),
-            name: principal.name.to_string(),
-            address: address.ip(),
-        });
+        deployment.owner = self.owner();
         let prefix = deployment.pipeline().map(|it| format!("{it}."));
         for topic in read_topics(name, deployment) {
             self.need(Read, topic.as_str(), prefix.as_deref());
         }
         for topic in written_topics(name, deployment) {
-            let may_write = self.need(Write, topic.as_str(), prefix.as_deref());
-            let may_create = client
-                .authorizer()
-                .grants(self.caller, Create, Resource::Topic(topic.as_str()));
-            // A caller without Write does not learn whether the topic exists.
-            if !may_create && (!may_write || client.topic(&CallContext::node(), &topic).await.is_err()) {
-                self.need(Create, topic.as_str(), prefix.as_deref());
-            }
+            self.need_to_write(&topic, prefix.as_deref()).await;
         }
         if let Some(topic) = topic_of_subject(deployment) {
             self.need(Describe, topic, None);
         }
         if let Some(topic) = topic_of_connection(deployment) {
             self.need(Alter, &topic, None);
+        }
+    }
+
+    pub(crate) async fn add_source(&mut self, name: &ProcessorName, source: &mut Source) {
+        source.owner = self.owner();
+        self.need(Alter, name.changelog_topic().as_str(), None);
+        self.need(Alter, &stand_in_topic(&source.connection), None);
+        for topic in [&source.to, &name.dead_letter_topic()] {
+            self.need_to_write(topic, None).await;
+        }
+    }
+
+    fn owner(&self) -> Option<Owner> {
+        let CallContext { principal, address, .. } = self.caller;
+        (!principal.is_anonymous() || self.client.authorizer().has_policy()).then(|| Owner {
+            kind: principal.kind.to_string(),
+            name: principal.name.to_string(),
+            address: address.ip(),
+        })
+    }
+
+    async fn need_to_write(&mut self, topic: &TopicName, prefix: Option<&str>) {
+        let client = self.client;
+        let may_write = self.need(Write, topic.as_str(), prefix);
+        let may_create = client
+            .authorizer()
+            .grants(self.caller, Create, Resource::Topic(topic.as_str()));
+        // A caller without Write does not learn whether the topic exists.
+        if !may_create && (!may_write || client.topic(&CallContext::node(), topic).await.is_err()) {
+            self.need(Create, topic.as_str(), prefix);
         }
     }
 
@@ -128,6 +147,15 @@ pub(crate) fn check_rights(
         .try_for_each(|topic| client.authorize(owner, Write, topic))
 }
 
+/// Fails with the first right that the owner of a source lacks.
+pub(crate) fn check_source_rights(client: &Client, name: &ProcessorName, source: &Source) -> Result<(), client::Error> {
+    let owner = context_of(source.owner.as_ref());
+    let connection = stand_in_topic(&source.connection);
+    client.authorizer().check(&owner, Alter, Resource::Topic(&connection))?;
+    client.authorize(&owner, Write, &source.to)?;
+    client.authorize(&owner, Write, &name.dead_letter_topic())
+}
+
 /// The topic that stands for the subject of the results, unless Write on the output covers it.
 fn topic_of_subject(deployment: &Deployment) -> Option<&str> {
     let topic = schemas::store::topic_of(&deployment.output_schema.as_ref()?.subject);
@@ -151,9 +179,16 @@ fn written_topics(name: &ProcessorName, deployment: &Deployment) -> Vec<TopicNam
 }
 
 pub(crate) fn of(deployment: &Deployment) -> CallContext {
-    let owner = deployment.owner.as_ref().map_or_else(CallContext::anonymous, |it| {
-        let (kind, name) = (it.kind.as_str().into(), it.name.as_str().into());
-        CallContext::new(Principal { kind, name }, (it.address, 0).into())
+    context_of(deployment.owner.as_ref())
+}
+
+pub(crate) fn context_of(owner: Option<&Owner>) -> CallContext {
+    let owner = owner.map_or_else(CallContext::anonymous, |owner| {
+        let principal = Principal {
+            kind: owner.kind.as_str().into(),
+            name: owner.name.as_str().into(),
+        };
+        CallContext::new(principal, (owner.address, 0).into())
     });
     owner.via(Interface::Processor)
 }

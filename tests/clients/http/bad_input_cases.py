@@ -16,6 +16,7 @@ from tests.harness.receiver import Receiver
 FINDINGS_PER_ROUTE_MAX = 4
 CONSUMER, PIPELINE, QUEUE = "sample-consumer", "sample-pipeline", "sample-queue"
 SINK = "sample-sink"
+SOURCE = "sample-source"
 
 
 def get(path):
@@ -33,6 +34,7 @@ def create_resources():
     call("PUT", f"/api/v1/processors/{PROCESSOR}", spec, ok=201)
     call("PUT", f"/api/v1/pipelines/{PIPELINE}", samples.PIPELINE, ok=201)
     call("PUT", f"/api/v1/sinks/{SINK}", samples.SINK, ok=201)
+    call("PUT", f"/api/v1/sources/{SOURCE}", samples.SOURCE, ok=201)
     call("POST", f"/api/v1/groups/{ACTIVE_GROUP}/consumers/{CONSUMER}/poll", {"topics": [TOPIC], "limit": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}", {"name": CONSUMER, "consumer.request.timeout.ms": 1}, ok=200)
     call("POST", f"/consumers/{ACTIVE_GROUP}/instances/{CONSUMER}/assignments", {"partitions": [samples.PARTITION]}, ok=204)
@@ -47,7 +49,7 @@ def create_resources():
         "configs": "retention.ms", "broker-configs": "log.retention.ms", "clusters": cluster["id"], "pipelines": PIPELINE,
         "brokers": cluster["controller"], "replicas": cluster["controller"], "voters": cluster["controller"],
         "subjects": SUBJECT, "config": SUBJECT, "mode": SUBJECT, "versions": 1, "ids": schema["id"], "guids": schema["guid"],
-        "sinks": SINK, "connections": "crm",
+        "sinks": SINK, "connections": "crm", "sources": SOURCE, "hooks": SOURCE,
     }  # fmt: skip
 
 
@@ -60,6 +62,7 @@ def stored_state():
         "schemas": get("topics/_schemas/records?value_format=text&limit=1000")["records"],
         "processors": [(it["name"], it["version"], it["state"] == "paused") for it in get("processors")["processors"]],
         "sinks": [(sink["name"], sink["version"], sink["state"] == "paused") for sink in get("sinks")["sinks"]],
+        "sources": [(source["name"], source["version"]) for source in get("sources")["sources"]],
     }
 
 

@@ -12,6 +12,7 @@ ACTIVE_GROUP = "sample-active-group"
 PARTITION = {"topic": TOPIC, "partition": 0}
 PIPELINE = {"from": TOPIC, "start": "latest", "steps": [{"filter": "false"}], "to": "sample-results"}
 SINK = {"from": TOPIC, "start": "latest", "http": {"connection": "crm"}}
+SOURCE = {"webhook": {"connection": "shop", "verify": "token"}, "to": TOPIC}
 # Values for the fields of native bodies, where the schema alone does not give a valid one.
 FIELDS = {
     "topic": TOPIC, "topics": [TOPIC], "input": TOPIC, "output": "sample-output", "from": "earliest", "count": 2,
@@ -86,7 +87,8 @@ def request(route, names):
     if route.path.endswith("/ingest"):
         return Request(route, segments, query, {"content-type": "application/json"}, {"delay": 1})
     if "application/yaml" in content:
-        return Request(route, segments, query, {"content-type": "application/json"}, SINK if "/sinks/" in route.path else PIPELINE)
+        body = {"sinks": SINK, "sources": SOURCE}.get(route.path.split("/")[3], PIPELINE)
+        return Request(route, segments, query, {"content-type": "application/json"}, body)
     if "application/json" in content:
         body = value(content["application/json"]["schema"], "", names)
         return Request(route, segments, query, {"content-type": "application/json"}, body)

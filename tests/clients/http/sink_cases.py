@@ -14,14 +14,15 @@ from tests.harness.manual import Page, Shell, read_line
 from tests.harness.receiver import Receiver, Response
 
 SINK = "/api/v1/sinks/notify"
+TOKEN = "a-token-for-this-example"
 
 
 @contextlib.contextmanager
 def node_with_connection(url):
-    """The connection's name is `crm`."""
+    """The connection `crm` leads to the URL, and `shop` sends webhooks."""
     with tempfile.TemporaryDirectory() as directory:
         file = pathlib.Path(directory, "connections.properties")
-        file.write_text(f"crm.url={url}\n")
+        file.write_text(f"crm.url={url}\nshop.secrets={TOKEN}\n")
         with own_node({"millstream.connections.file": file}) as node:
             wait_ready()
             yield node
@@ -38,7 +39,8 @@ def status_with(what, holds):
 @case
 def a_sink_is_planned_applied_controlled_and_deleted():
     with Receiver() as receiver, node_with_connection(f"{receiver.url}/private?tenant=shop"):
-        equal([{"name": "crm", "origin": receiver.url, "headers": [], "secrets": 0}], call("GET", "/api/v1/connections", ok=200).json["connections"])
+        connections = call("GET", "/api/v1/connections", ok=200).json["connections"]
+        equal([("crm", receiver.url, 0), ("shop", None, 1)], [(found["name"], found["origin"], found["secrets"]) for found in connections])
         call("POST", "/api/v1/connections/crm/check", {}, ok=200)
         call("POST", "/api/v1/connections/other/check", {}).problem(404, "unknown_connection")
 

@@ -598,7 +598,7 @@ export interface paths {
         /**
          * Plan a file of pipelines
          * @description Changes nothing. A pipeline may read a topic that the file declares, or that another of its pipelines creates. To carry out the
-         *     plan, upload the modules, register the schemas, change the topics, and apply each pipeline and then each sink.
+         *     plan, upload the modules, register the schemas, change the topics, and apply the pipelines, the sinks and then the sources.
          */
         post: operations["plan_pipeline_file"];
         delete?: never;
@@ -1368,6 +1368,64 @@ export interface paths {
          * @description The counts of a task on another broker are about a second old.
          */
         get: operations["sink_status"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sources": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List sources with their status */
+        get: operations["list_sources"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sources/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Apply a source
+         * @description The body is one source, with `webhook` at its top level. Every node takes its webhooks once this request has succeeded.
+         */
+        put: operations["apply_source"];
+        post?: never;
+        /**
+         * Delete a source
+         * @description Its topic and its dead letters are kept.
+         */
+        delete: operations["delete_source"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/sources/{name}/status": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get a source's status */
+        get: operations["source_status"];
         put?: never;
         post?: never;
         delete?: never;
@@ -2252,6 +2310,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/hooks/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Take a webhook
+         * @description The request needs the signature or the token that its source names, and no login. The body becomes the value of one record.
+         */
+        post: operations["take_webhook"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/metrics": {
         parameters: {
             query?: never;
@@ -2918,7 +2996,7 @@ export interface components {
              *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
              *     `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
-             *     `ignored_remote_storage`, `invalid_connections`, `processor_fault` or `worker_disconnected`.
+             *     `ignored_remote_storage`, `invalid_connections`, `source_failed`, `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -3083,14 +3161,14 @@ export interface components {
         Configs: {
             configs: components["schemas"]["Config"][];
         };
-        /** @description An outside system that sinks can call. It shows no value that may be a secret. */
+        /** @description An outside system that sinks can call, or that sends webhooks. It shows no value that may be a secret. */
         Connection: {
             /** @description The names of its headers. */
             headers: string[];
             name: string;
-            /** @description The scheme, the host and the port of its URL. */
-            origin: string;
-            /** @description How many signatures each request has. */
+            /** @description The scheme, the host and the port of its URL. Null for the connection of a source. */
+            origin: string | null;
+            /** @description How many keys sign or verify its requests. */
             secrets: number;
         };
         /** @description Whether this node can connect. */
@@ -3370,6 +3448,8 @@ export interface components {
             pipelines: components["schemas"]["PipelinePlan"][];
             /** @description They are applied after the pipelines. */
             sinks: components["schemas"]["SinkPlan"][];
+            /** @description They are applied last. */
+            sources: components["schemas"]["SourcePlan"][];
             /** @description The declared topics that must be created or changed first. */
             topics: components["schemas"]["DeclaredTopic"][];
             warnings: string[];
@@ -4280,7 +4360,7 @@ export interface components {
             /** @description The zero-based index of the record in the request, or among the records for `topic`. */
             index: number;
         };
-        /** @description A file with `topics`, `pipelines` and `sinks`. */
+        /** @description A file with `topics`, `sources`, `pipelines` and `sinks`. */
         PlanFile: {
             /** @description The SHA-256 for each path of a module in the text. */
             modules?: {
@@ -5883,6 +5963,60 @@ export interface components {
             examples: components["schemas"]["RowPreview"][];
             reason: string;
         };
+        /** @description A request that has not reached the topic. */
+        SourceFailure: {
+            reason: string;
+            /**
+             * Format: int64
+             * @description In milliseconds since the Unix epoch.
+             */
+            time_ms: number;
+        };
+        /** @description Why a source fails on a node. */
+        SourceFault: {
+            detail: string;
+            /** Format: int32 */
+            node: number;
+        };
+        /** @description What applying a source does. */
+        SourcePlan: {
+            action: ("create" | "update" | "replay" | "none") & Record<string, never>;
+            changes: string[];
+            create_topics: components["schemas"]["PlannedTopic"][];
+            name: string;
+            /** @description Where each node takes its webhooks. */
+            path: string;
+            /**
+             * Format: int64
+             * @description The version afterwards.
+             */
+            version: number;
+        };
+        /** @description The requests since each node started. */
+        SourceRequests: {
+            /**
+             * Format: int64
+             * @description They got another error, so their sender must repeat them.
+             */
+            failed: number;
+            /**
+             * Format: int64
+             * @description They became dead letters.
+             */
+            rejected: number;
+            /** Format: int64 */
+            stored: number;
+            /**
+             * Format: int64
+             * @description They got 413.
+             */
+            too_large: number;
+            /**
+             * Format: int64
+             * @description They got 401 for a missing or wrong signature.
+             */
+            unverified: number;
+        };
         /** @description The input record that caused a dead letter. */
         SourceRow: {
             /** Format: int64 */
@@ -5890,6 +6024,41 @@ export interface components {
             /** Format: int32 */
             partition: number;
             topic: string;
+        };
+        /** @description A source, with the sums of all nodes. */
+        SourceStatus: {
+            connection: string;
+            dead_letter_topic: string;
+            /** @description Why its webhooks may not reach `to` now. Empty if it works. */
+            faults: components["schemas"]["SourceFault"][];
+            /** @description The expression for the key. */
+            key: string | null;
+            last_failure: components["schemas"]["SourceFailure"] | null;
+            /**
+             * Format: int64
+             * @description In milliseconds since the Unix epoch.
+             */
+            last_stored_ms: number | null;
+            /** @description The nodes that did not answer over HTTP within 2 seconds. Their counts and faults are missing. */
+            missing_nodes: number[];
+            name: string;
+            /** @description The user as whom it writes, such as `User:ada`. Null if it was applied without a login. */
+            owner: string | null;
+            /** @description Where each node takes its webhooks, such as `/hooks/stripe`. */
+            path: string;
+            requests: components["schemas"]["SourceRequests"];
+            to: string;
+            /** @description `github`, `stripe`, `standard` or `token`. */
+            verify: string;
+            /**
+             * Format: int64
+             * @description It starts at 1, and increases with each change.
+             */
+            version: number;
+        };
+        /** @description The sources that the caller may describe, sorted by name. */
+        Sources: {
+            sources: components["schemas"]["SourceStatus"][];
         };
         /** @description What the next window or timer of a step waits for. */
         StepWaiting: {
@@ -5925,6 +6094,14 @@ export interface components {
             window_end?: number;
             /** Format: int64 */
             window_start?: number;
+        };
+        /** @description Where a webhook is stored. */
+        StoredWebhook: {
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            topic: string;
         };
         /** @description What an event or a fault is about. */
         Subject: {
@@ -6314,6 +6491,8 @@ export interface components {
             plugins: components["schemas"]["TopicPluginUse"][];
             processors: components["schemas"]["TopicProcessor"][];
             queues: components["schemas"]["TopicQueue"][];
+            /** @description The names of the sources that write it. */
+            sources: string[];
         };
         /** @description The records of an atomic write for one topic. */
         TopicWrite: {
@@ -9551,6 +9730,166 @@ export interface operations {
             };
         };
     };
+    list_sources: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description All sources */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Sources"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    apply_source: {
+        parameters: {
+            query?: {
+                /** @description Return the plan, and change nothing. */
+                dry_run?: boolean;
+                /** @description The user as whom the source writes, such as `User:ada`. Only a super user may name another than the caller. */
+                owner?: string;
+            };
+            header?: never;
+            path: {
+                /** @description The source's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": unknown;
+                "application/yaml": string;
+            };
+        };
+        responses: {
+            /** @description What was done or, with `dry_run`, would be done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SourcePlan"];
+                };
+            };
+            /** @description The source was created */
+            201: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SourcePlan"];
+                };
+            };
+            /** @description The name is in use */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The source is invalid */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["InvalidPipeline"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_source: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The source's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The source was deleted */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    source_status: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The source's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The current status */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SourceStatus"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_group_stats: {
         parameters: {
             query?: {
@@ -11922,6 +12261,69 @@ export interface operations {
                 };
             };
             /** @description The node is starting or stopping, or serves only super users */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    take_webhook: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The source's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/octet-stream": components["schemas"]["RawBytes"];
+            };
+        };
+        responses: {
+            /** @description It is stored in the source's topic */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StoredWebhook"];
+                };
+            };
+            /** @description It is stored as a dead letter */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StoredWebhook"];
+                };
+            };
+            /** @description The signature is missing or wrong */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The body is larger than the topic allows */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Repeat the request. The first one may be stored too */
             503: {
                 headers: {
                     [name: string]: unknown;

@@ -16,6 +16,7 @@ export function FaultAction({ fault, processors }: { fault: Schemas["Fault"]; pr
 function destination({ code, partitions, subject: { kind, name } }: Schemas["Fault"], processors: Owned[]) {
   if (code === "disk_filling") return ["Show largest topics", linkOptions({ to: "/topics", search: { internal: "shown" } })] as const;
   if (["stalled_queue", "queue_missed_records", "queues_behind"].includes(code)) return ["Show queues", linkOptions({ to: "/queues" })] as const;
+  if (code === "source_failed") return ["Show sources", linkOptions({ to: "/pipelines" })] as const;
   if (kind === "group") return ["Open group", linkOptions({ to: "/groups/$group", params: { group: name } })] as const;
   const pipeline = kind === "processor" ? pipelineOf(name, processors) : undefined;
   if (pipeline !== undefined) return ["Open pipeline", linkOptions({ to: "/pipelines/$pipeline", params: { pipeline } })] as const;

@@ -1,4 +1,4 @@
-// The lists of pipelines and of sinks.
+// The lists of pipelines, sources and sinks.
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { ofTopic } from "../access/identity";
@@ -12,6 +12,8 @@ import { statesText } from "../processors/describe";
 import { sinksQuery } from "../sinks/queries";
 import type { ListedSink } from "../sinks/requests";
 import { SinkRows } from "../sinks/SinkRows";
+import { type Source, sourcesQuery, stateOf } from "../sources/queries";
+import { SourceRows } from "../sources/SourceRows";
 import { PipelineRows } from "./PipelineRows";
 import { pipelinesQuery } from "./queries";
 import type { ListedPipeline } from "./requests";
@@ -23,6 +25,8 @@ export function PipelinesPage() {
   const navigate = route.useNavigate();
   const query = useQuery(pipelinesQuery);
   const pipelines = query.data?.pipelines;
+  const sourcesRequest = useQuery(sourcesQuery);
+  const sources = sourcesRequest.data?.sources ?? [];
   const sinksRequest = useQuery(sinksQuery);
   const sinks = sinksRequest.data?.sinks ?? [];
   const setFilter = (text: string | undefined) =>
@@ -30,7 +34,7 @@ export function PipelinesPage() {
   return (
     <>
       <PageHead title="Pipelines" summary={pipelines && statesText(pipelines.map(({ state }) => state), "pipelines")}>
-        {(pipelines?.length !== 0 || sinks.length > 0) && <Find label="Filter by name" value={filter} onChange={setFilter} />}
+        {(pipelines?.length !== 0 || sources.length + sinks.length > 0) && <Find label="Filter by name" value={filter} onChange={setFilter} />}
         <Needs right="Alter" on={ofTopic()}>
           <Link to="/pipelines/-/new" className="button primary">
             Create a pipeline
@@ -39,6 +43,8 @@ export function PipelinesPage() {
       </PageHead>
       <QueryState query={query} what="pipelines" />
       {pipelines !== undefined && <PipelineList pipelines={pipelines} filter={filter} onClear={() => setFilter(undefined)} />}
+      {query.isSuccess && sourcesRequest.errorUpdateCount > 0 && <QueryState query={sourcesRequest} what="sources" />}
+      {sources.length > 0 && <SourceList sources={sources} filter={filter} />}
       {query.isSuccess && sinksRequest.errorUpdateCount > 0 && <QueryState query={sinksRequest} what="sinks" />}
       {sinks.length > 0 && <SinkList sinks={sinks} filter={filter} />}
     </>
@@ -50,6 +56,15 @@ function PipelineList({ pipelines, filter = "", onClear }: { pipelines: ListedPi
   const found = pipelines.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
   if (found.length === 0) return <Empty onClear={onClear}>No pipelines match.</Empty>;
   return <PipelineRows pipelines={found} />;
+}
+
+function SourceList({ sources, filter = "" }: { sources: Source[]; filter?: string }) {
+  const found = sources.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
+  return (
+    <Section title="Sources" summary={statesText(sources.map(stateOf), "sources")}>
+      {found.length === 0 ? <Empty>No sources match.</Empty> : <SourceRows sources={found} />}
+    </Section>
+  );
 }
 
 function SinkList({ sinks, filter = "" }: { sinks: ListedSink[]; filter?: string }) {

@@ -1,4 +1,5 @@
-// The drawing of a running pipeline, from its inputs at the top to its output and its sinks. Other topics are at the side of their step.
+// The drawing of a running pipeline, from its sources and inputs at the top to its output and its sinks.
+// Other topics are at the side of their step.
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { type CSSProperties, useState } from "react";
@@ -10,6 +11,7 @@ import { processorStatsQuery } from "../processors/queries";
 import { Reason } from "../processors/Reason";
 import { StateBadge } from "../processors/StateBadge";
 import { TopicSinks } from "../sinks/TopicSinks";
+import { TopicSources } from "../sources/TopicSources";
 import { CloseWindowsButton } from "./CloseWindows";
 import { type Inlet, inletsOf, titleOf } from "./flow";
 import { NO_HISTORY, rateOf, withReading } from "./rates";
@@ -86,6 +88,7 @@ function Inputs({ topics, sources }: { topics: string[]; sources: Stage[] }) {
     <ul className="inputs">
       {topics.map((topic) => (
         <li key={topic} data-input={topic}>
+          <TopicSources topic={topic} />
           <Topic topic={topic} reader={topics.length > 1 ? sources.find(({ input }) => input === topic) : undefined} />
         </li>
       ))}

@@ -69,6 +69,7 @@ function Navigation() {
   const isShown: Partial<Record<string, boolean>> = { overview: describes, brokers: describes, schemas: useRegistry().isServed };
   const matchRoute = useMatchRoute();
   const showsQueues = matchRoute({ to: "/queues", fuzzy: true }) !== false;
+  const showsSource = matchRoute({ to: "/sources/$source" }) !== false;
   const showsSink = matchRoute({ to: "/sinks/$sink" }) !== false;
   return (
     <nav className="nav" aria-label="Pages">
@@ -81,7 +82,7 @@ function Navigation() {
             to={to}
             title={description}
             activeOptions={{ exact: to === "/", includeSearch: false }}
-            aria-current={(showsQueues && area === "groups") || (showsSink && area === "pipelines") ? "page" : undefined}
+            aria-current={(showsQueues && area === "groups") || ((showsSource || showsSink) && area === "pipelines") ? "page" : undefined}
           >
             <Icon name={area} />
             <span className="label">{name}</span>

@@ -1,4 +1,4 @@
-// The Usage tab of a topic: its groups, processors and sinks, and its throughput and size over time.
+// The Usage tab of a topic: its groups, processors, sources and sinks, and its throughput and size over time.
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { ofTopic } from "../access/identity";
@@ -8,14 +8,14 @@ import { useBootstrap } from "../brokers/queries";
 import { formatBytes, formatCount } from "../format";
 import { shellWord, Starts } from "../parts/Copy";
 import { Section } from "../parts/Head";
-import { SinkLink } from "../parts/Links";
+import { SinkLink, SourceLink } from "../parts/Links";
 import { Note, QueryState } from "../parts/Notice";
 import { pageOf, Pager } from "../parts/Pager";
 import { type Column, Rows, sortRows } from "../parts/Rows";
 import { spanOf, Throughput } from "../parts/Throughput";
 import { TimeChart } from "../parts/TimeChart";
 import { topicHistoryQuery, usageQuery } from "./queries";
-import { INCOMPLETE_TEXT, ROLE_TEXTS } from "./UsersNote";
+import { INCOMPLETE_TEXT, ROLE_TEXTS, SOURCE_ROLE_TEXT } from "./UsersNote";
 
 const GROUPS_PER_PAGE = 20;
 
@@ -67,6 +67,11 @@ const PROCESSOR_COLUMNS: Column<Schemas["TopicProcessor"]>[] = [
   ROLE_COLUMN,
 ];
 
+const SOURCE_COLUMNS: Column<string>[] = [
+  { header: "Source", before: "Source", className: "w45", cell: (name) => <SourceLink source={name} className="name" /> },
+  { header: "Role", className: "under", cell: () => SOURCE_ROLE_TEXT },
+];
+
 const SINK_COLUMNS: Column<Schemas["TopicProcessor"]>[] = [
   { header: "Sink", before: "Sink", className: "w45", cell: ({ name }) => <SinkLink sink={name} className="name" /> },
   ROLE_COLUMN,
@@ -79,7 +84,7 @@ export function UsagePage() {
   const change = (part: typeof search) => void navigate({ search: { ...search, ...part }, replace: true, resetScroll: false });
   const usage = useQuery(usageQuery(topic));
   const history = useQuery({ ...topicHistoryQuery(topic, search.range), placeholderData: keepPreviousData });
-  const { groups = [], queues = [], processors: deployments = [], complete } = usage.data ?? {};
+  const { groups = [], queues = [], processors: deployments = [], sources = [], complete } = usage.data ?? {};
   const processors = deployments.filter(({ sink }) => !sink);
   const sinks = deployments.filter(({ sink }) => sink);
   const page = pageOf(sortRows(groups, ({ lag }) => lag, true), GROUPS_PER_PAGE, search.page);
@@ -94,6 +99,7 @@ export function UsagePage() {
       {processors.length > 0 && (
         <Rows label="Processors" columns={PROCESSOR_COLUMNS} rows={processors} rowKey={({ name, role }) => `${name} ${role}`} />
       )}
+      {sources.length > 0 && <Rows label="Sources" columns={SOURCE_COLUMNS} rows={sources} rowKey={(name) => name} />}
       {sinks.length > 0 && <Rows label="Sinks" columns={SINK_COLUMNS} rows={sinks} rowKey={({ name, role }) => `${name} ${role}`} />}
       <Throughput now={history.data?.topic} history={history.data} range={search.range} onRange={(range) => change({ range })}>
         <QueryState query={history} what="the history" />

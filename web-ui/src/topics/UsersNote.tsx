@@ -1,4 +1,4 @@
-// Names the groups, processors and sinks that a change to a topic affects.
+// Names the groups, processors, sources and sinks that a change to a topic affects.
 import { useQuery } from "@tanstack/react-query";
 import type { Schemas } from "../api/client";
 import { formatCount, formatQuantity } from "../format";
@@ -15,6 +15,8 @@ export const ROLE_TEXTS: Record<Schemas["TopicProcessor"]["role"], string> = {
   changelog: "keeps its state here",
 };
 
+export const SOURCE_ROLE_TEXT = "writes webhooks here";
+
 export const INCOMPLETE_TEXT = "Some groups could not be checked, because their coordinator did not answer.";
 
 export function useFreshUsage(topic: string) {
@@ -24,8 +26,9 @@ export function useFreshUsage(topic: string) {
 export function UsersNote({ usage }: { usage: ReturnType<typeof useFreshUsage> }) {
   if (usage.isError) return <ProblemNotice error={usage.error} title="Could not check who uses this topic" />;
   if (usage.data === undefined || !usage.isFetchedAfterMount) return <Loading what="its groups and processors" />;
-  const { groups, queues, processors, complete } = usage.data;
+  const { groups, queues, processors, sources, complete } = usage.data;
   const users = [
+    ...sources.map((name) => ["Source", name, SOURCE_ROLE_TEXT]),
     ...processors.map(({ name, role, sink }) => [sink ? "Sink" : "Processor", name, ROLE_TEXTS[role]]),
     ...groups.map(({ group, members, lag }) => ["Group", group, `has ${formatQuantity(members, "member")} and ${lagText(lag, "unread")}`]),
     ...queues.map(({ group, lag }) => ["Queue", group, `has ${lagText(lag, "unfinished")}`]),

@@ -54,7 +54,7 @@ pub(crate) const CI: &[Stage] = &[
             "browser",
             "--case",
             "login schema digit first_ security_policy edit_loses an_import eight_tabs behind_deleted stored_bytes \
-             search_counts their_parts_at_1280 aggregator_at_1280 dropped_lines",
+             search_counts their_parts_at_1280 aggregator_at_1280 dropped_lines sinks_are_linked sources_are_linked",
         ],
     ),
     black_box("http", 2700, &["tests/run", "http"]),

@@ -138,6 +138,7 @@ const LAYERS: &[Layer] = &[
             "plugin",
             "deployment",
             "expression",
+            "connector",
             "ingest",
             "pipeline",
             "processors",

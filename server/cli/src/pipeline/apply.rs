@@ -1,13 +1,15 @@
 //! `plan FILE` and `apply FILE`. A node plans the whole file before the first change.
 //!
-//! `apply` then uploads the modules, registers the schemas, changes the topics, and applies one pipeline after another, and then the
-//! sinks. It can be repeated from any point.
+//! `apply` then uploads the modules, registers the schemas, changes the topics, and applies one pipeline after another, then the
+//! sinks and the sources. It can be repeated from any point.
 
 use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
+use api::Extensible;
 use api::pipeline_plans::{DeclaredTopic, NewSchema, PipelineAction, PipelinePlan};
 use api::sinks::SinkPlan;
+use api::sources::SourcePlan;
 use clap::Args;
 use client::http::percent_encoded;
 use hyper::Method;
@@ -38,7 +40,7 @@ pub struct PlanArgs {
     file: FileArgs,
 }
 
-/// Create or update the topics, schemas, pipelines and sinks of a file.
+/// Create or update the topics, schemas, sources, pipelines and sinks of a file.
 ///
 /// Modules are uploaded from paths relative to the file. Nothing that the file omits is deleted or shrunk. The command returns once no
 /// task runs an earlier version. If it is interrupted, run it again.
@@ -54,10 +56,10 @@ pub struct ApplyArgs {
 
 #[derive(Args, Debug)]
 struct FileArgs {
-    /// YAML or JSON file with `topics`, `schemas`, `pipelines` and `sinks`.
+    /// YAML or JSON file with `topics`, `schemas`, `sources`, `pipelines` and `sinks`.
     #[arg(value_name = "FILE")]
     path: PathBuf,
-    /// Run the pipelines and sinks as this user instead of you. Only a super user may name one.
+    /// Run the sources, pipelines and sinks as this user instead of you. Only a super user may name one.
     #[arg(long, value_name = "USER")]
     owner: Option<String>,
     #[command(flatten)]
@@ -125,7 +127,14 @@ pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: App
         applied_sinks.push(response.with_context(|| format!("applying sink {}", planned.name))?);
     }
 
+    let mut applied_sources = Vec::new();
+    for declared in &source.file.sources {
+        let response = apply_source(&api, declared, owner).await;
+        applied_sources.push(response.with_context(|| format!("applying source {}", declared.name))?);
+    }
+
     if file.output.is_json() {
+        plan.json["sources"] = applied_sources.into();
         plan.json["pipelines"] = applied.into();
         plan.json["sinks"] = applied_sinks.into();
         print_json(&plan.json)?;
@@ -225,15 +234,30 @@ async fn apply_sink(
         .send(Method::PUT, &crate::sink::path(&sink.name, &query), body)
         .await?;
     let done: SinkPlan = document(&response)?;
-    if done.action != PipelineAction::None {
-        let outcome = if done.action == PipelineAction::Create {
-            "created"
-        } else {
-            "changed"
-        };
-        tell(&format!("sink {} {outcome}, version {}", done.name, done.version));
-    }
+    tell_change(&format!("sink {}", done.name), &done.action, done.version);
     Ok(response)
+}
+
+async fn apply_source(
+    api: &HttpClient,
+    source: &::pipeline::file::Source,
+    owner: Option<&str>,
+) -> anyhow::Result<Value> {
+    let query = owner.map(|owner| format!("?owner={}", percent_encoded(owner)));
+    let path = crate::source::path(&source.name, &query.unwrap_or_default());
+    let (_, response) = api.send(Method::PUT, &path, Payload::Yaml(source.text.clone())).await?;
+
+    let done: SourcePlan = document(&response)?;
+    tell_change(&format!("source {}", done.name), &done.action, done.version);
+    Ok(response)
+}
+
+fn tell_change(subject: &str, action: &Extensible<PipelineAction>, version: u64) {
+    match action.known() {
+        Some(PipelineAction::None) => {}
+        Some(PipelineAction::Create) => tell(&format!("{subject} created, version {version}")),
+        _ => tell(&format!("{subject} changed, version {version}")),
+    }
 }
 
 fn tell_outcome(done: &PipelinePlan, is_replay_allowed: bool) {

@@ -1,8 +1,9 @@
 //! Formats plans, pipelines and their status.
 
-use api::pipeline_plans::{DeclaredTopic, PipelineAction, PipelinePlan};
+use api::pipeline_plans::{DeclaredTopic, PipelineAction, PipelinePlan, PlannedTopic};
 use api::pipeline_status::{PipelineStatus, PipelineStep, PipelineSummary, StepWaiting};
 use api::sinks::SinkPlan;
+use api::sources::SourcePlan;
 use model::rfc3339::utc;
 
 use super::plan::Plan;
@@ -51,13 +52,16 @@ fn plan_lines(plan: &Plan) -> Vec<String> {
 
     let pipelines = &plan.file.pipelines;
     let sinks = &plan.file.sinks;
+    let sources = &plan.file.sources;
     let mut actions = pipelines
         .iter()
         .map(|pipeline| &pipeline.action)
-        .chain(sinks.iter().map(|sink| &sink.action));
+        .chain(sinks.iter().map(|sink| &sink.action))
+        .chain(sources.iter().map(|source| &source.action));
     let has_changes = !lines.is_empty() || actions.any(|action| *action != PipelineAction::None);
     lines.extend(pipelines.iter().flat_map(pipeline_lines));
     lines.extend(sinks.iter().flat_map(sink_lines));
+    lines.extend(sources.iter().flat_map(source_lines));
     if !has_changes {
         lines.push("nothing to change".to_owned());
     }
@@ -91,10 +95,31 @@ fn sink_lines(sink: &SinkPlan) -> Vec<String> {
         Some(PipelineAction::Create) => format!("create, starting at {}", sink.start),
         _ => api_name(&sink.action),
     };
-    let mut lines = vec![format!("sink {}: {action}", sink.name)];
-    lines.extend(sink.changes.iter().map(|change| format!("  {}", printable(change))));
+    change_lines(
+        format!("sink {}: {action}", sink.name),
+        &sink.changes,
+        &sink.create_topics,
+    )
+}
 
-    for topic in &sink.create_topics {
+fn source_lines(source: &SourcePlan) -> Vec<String> {
+    let action = match source.action.known() {
+        Some(PipelineAction::None) => "unchanged".to_owned(),
+        Some(PipelineAction::Create) => format!("create, taking POST {}", source.path),
+        _ => api_name(&source.action),
+    };
+    change_lines(
+        format!("source {}: {action}", source.name),
+        &source.changes,
+        &source.create_topics,
+    )
+}
+
+fn change_lines(headline: String, changes: &[String], topics: &[PlannedTopic]) -> Vec<String> {
+    let mut lines = vec![headline];
+    lines.extend(changes.iter().map(|change| format!("  {}", printable(change))));
+
+    for topic in topics {
         let kind = if topic.internal { "internal topic" } else { "topic" };
         lines.push(format!(
             "  create {kind} {} with {}",

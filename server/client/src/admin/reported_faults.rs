@@ -16,7 +16,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The codes that a broker may report.
-const REPORTED_CODES: [FaultCode; 17] = [
+const REPORTED_CODES: [FaultCode; 18] = [
     FaultCode::OutdatedAcls,
     FaultCode::OfflineDirectory,
     FaultCode::FullDisk,
@@ -34,6 +34,7 @@ const REPORTED_CODES: [FaultCode; 17] = [
     FaultCode::LostSchemas,
     FaultCode::StalledQueue,
     FaultCode::InvalidConnections,
+    FaultCode::SourceFailed,
 ];
 
 /// Kafka numbers its own tags from 0.

@@ -38,7 +38,7 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
          generates one if it is not set.",
     ),
     string("millstream.connections.file").in_effect().doc(
-        "A properties file that defines the outside systems which sinks may call, with their secrets. The node reads it again \
+        "A properties file that defines the outside systems of sinks and sources, with their secrets. The node reads it again \
          every 10 seconds.",
     ),
     boolean("millstream.http.access.log")
@@ -144,6 +144,10 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .check(Check::OneOf(VALIDATIONS))
         .in_effect()
         .doc("How produced batches are validated: header and checksum only (batch), or every record (records)."),
+    list("millstream.webhook.listeners").default("").check(Check::Entries).in_effect().doc(
+        "Further addresses that serve only the webhooks of sources, as http://host:port or https://host:port. They can be public \
+         while the HTTP API is not.",
+    ),
 ];
 
 /// Topic keys that Apache Kafka does not have. A description of a topic lists them only where they are set.

@@ -54,6 +54,8 @@ const MONITORING_PATHS: [&str; 3] = ["/metrics", "/api/v1/cluster/health", "/api
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rule {
     Open,
+    /// The handler verifies a signature, and acts as the owner of a source.
+    Signed,
     /// A list, which omits what the caller may not describe.
     Filtered,
     /// The handler serves what belongs to the caller, and checks a right for anything else.
@@ -64,7 +66,7 @@ pub enum Rule {
     Topic(Operation),
     Group(Operation),
     Transaction(Operation),
-    /// The changelog topic stands for its processor or its sink, because Kafka's resource types are fixed.
+    /// The changelog topic stands for its processor, sink or source, because Kafka's resource types are fixed.
     Processor(Operation),
     /// What quotes a processor's records needs Describe on the processor and Read on all topics whose data reaches it.
     ProcessorRecords,
@@ -104,10 +106,15 @@ pub(super) async fn admit(
         }
         pass = Some(checked);
     }
-    guard::require_content_type(&request, gateway)?;
+    // A web page cannot sign a request.
+    if rule != Rule::Signed {
+        guard::require_content_type(&request, gateway)?;
+    }
     refuse_on_worker(gateway, rule)?;
     let quotas = gateway.client.quotas();
-    let response = match quotas.filter(|_| !matches!(rule, Rule::Open | Rule::Own) && !gateway.is_forwarded(&request)) {
+    let response = match quotas
+        .filter(|_| !matches!(rule, Rule::Open | Rule::Own | Rule::Signed) && !gateway.is_forwarded(&request))
+    {
         Some(quotas) => Box::pin(quotas::run_within(quotas, request, next)).await,
         None => next.run(request).await,
     };
@@ -311,7 +318,7 @@ impl Shared {
     ) -> Result<(), E> {
         let on_topic = |operation, name: &str| check(operation, Resource::Topic(name));
         match rule {
-            Rule::Open | Rule::Filtered | Rule::Own | Rule::InBody | Rule::Schema => Ok(()),
+            Rule::Open | Rule::Signed | Rule::Filtered | Rule::Own | Rule::InBody | Rule::Schema => Ok(()),
             Rule::Subject(operation) => subject_right(operation, &in_context(named("context"), named("subject")))
                 .map_or(Ok(()), |it| check(it.0, it.1)),
             Rule::Cluster(operation) => check(operation, Resource::Cluster),

@@ -6,7 +6,7 @@ use utoipa::OpenApi;
 use super::Rule::*;
 use super::{
     Route, consume, consumers, docs, export, latest, operations, produce, queues, record, search, timeline, truncate,
-    ui,
+    ui, webhook,
 };
 use crate::format::{Format, ReadFormat};
 use crate::isolation::IsolationLevel;
@@ -30,6 +30,7 @@ crate::documented_routes! {
     post "/api/v1/groups/{group}/consumers/{name}/commit" => consumers::commit, Group(Read);
     post "/api/v1/queues/{group}/receive" => queues::receive, Group(Read);
     post "/api/v1/queues/{group}/acknowledge" => queues::acknowledge, Group(Read);
+    post "/hooks/{name}" => webhook::take, Signed;
     get "/health/live" => operations::live, Open;
     options "/health/live" => operations::live_options, Open;
     get "/health/ready" => operations::ready, Open;

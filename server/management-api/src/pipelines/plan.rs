@@ -73,7 +73,7 @@ fn read_module(module: NewModule) -> Result<ModuleInfo, Problem> {
 /// Plan a file of pipelines
 ///
 /// Changes nothing. A pipeline may read a topic that the file declares, or that another of its pipelines creates. To carry out the
-/// plan, upload the modules, register the schemas, change the topics, and apply each pipeline and then each sink.
+/// plan, upload the modules, register the schemas, change the topics, and apply the pipelines, the sinks and then the sources.
 #[utoipa::path(
     post,
     path = "/api/v1/pipeline-plan",
@@ -124,6 +124,7 @@ pub(crate) async fn plan_file(
         topics: topics.collect(),
         pipelines: plan.pipelines.into_iter().map(show_plan).collect(),
         sinks: plan.sinks.into_iter().map(crate::sinks::show_plan).collect(),
+        sources: plan.sources.into_iter().map(crate::sources::show_plan).collect(),
         warnings: plan.warnings,
     }))
 }

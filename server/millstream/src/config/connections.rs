@@ -11,9 +11,9 @@ use clap::Args;
 use client::Connector;
 use config::security::TlsSettings;
 use config::{BrokerSettings, Configs};
-use connector::{Connection, Setting, TLS_PREFIX};
+use connector::{Connection, Sender, Setting, TLS_PREFIX};
 use deployment::pipeline::PipelineName;
-use processors::connections::{Connections, Endpoint};
+use processors::connections::{Connections, Endpoint, Outside};
 use tls::{Tls, Usage};
 use tracing::{info, warn};
 
@@ -50,7 +50,7 @@ type Settings = BTreeMap<String, Setting>;
 struct Loaded {
     settings: Settings,
     tls: Option<Arc<Tls>>,
-    endpoint: Arc<Endpoint>,
+    outside: Outside,
 }
 
 impl ConnectionSource {
@@ -129,10 +129,10 @@ impl ConnectionSource {
                 info!(connection = name, "connection loaded");
             }
         }
-        let endpoints = loaded
+        let connections = loaded
             .iter()
-            .map(|(name, connection)| (name.clone(), connection.endpoint.clone()));
-        self.connections.replace(endpoints.collect());
+            .map(|(name, connection)| (name.clone(), connection.outside.clone()));
+        self.connections.replace(connections.collect());
         self.loaded = loaded;
         Ok(())
     }
@@ -170,6 +170,15 @@ impl ConnectionSource {
 
 impl Loaded {
     fn new(name: &str, settings: Settings) -> anyhow::Result<Self> {
+        if let Some(secrets) = settings.get("secrets").filter(|_| settings.len() == 1) {
+            let sender = Sender::read(&secrets.text).map_err(|problem| anyhow!("{name}.secrets {problem}"))?;
+            return Ok(Loaded {
+                settings,
+                tls: None,
+                outside: Outside::Sender(Arc::new(sender)),
+            });
+        }
+
         let connection = Connection::read(&settings).map_err(|error| anyhow!("{name}.{error}"))?;
 
         let mut tls = None;
@@ -183,7 +192,7 @@ impl Loaded {
         Ok(Loaded {
             settings,
             tls,
-            endpoint,
+            outside: Outside::Receiver(endpoint),
         })
     }
 

@@ -24,6 +24,7 @@ const KEY_PREFIX: &str = "millstream.http.";
 const PLUGIN_PREFIX: &str = "millstream.plugin.";
 const MEMORY_KEY: &str = "millstream.memory.bytes";
 const CONNECTIONS_KEY: &str = "millstream.connections.file";
+const WEBHOOKS_KEY: &str = "millstream.webhook.listeners";
 const TLS_PREFIX: &str = "listener.name.http.ssl.";
 const LOGINS_KEY: &str = "millstream.http.authentication";
 const ID_FILE: &str = "worker.id";
@@ -57,9 +58,16 @@ impl WorkerArgs {
         let inherited = inherited.map(|(name, value)| Setting { name, value });
         let mut properties = ServerProperties::single_node()
             .with_settings(inherited.filter(|it| {
-                [KEY_PREFIX, PLUGIN_PREFIX, MEMORY_KEY, CONNECTIONS_KEY, TLS_PREFIX]
-                    .iter()
-                    .any(|prefix| it.name.starts_with(prefix))
+                [
+                    KEY_PREFIX,
+                    PLUGIN_PREFIX,
+                    MEMORY_KEY,
+                    CONNECTIONS_KEY,
+                    WEBHOOKS_KEY,
+                    TLS_PREFIX,
+                ]
+                .iter()
+                .any(|prefix| it.name.starts_with(prefix))
             }))
             .with_settings(self.settings.iter().cloned());
         let values = properties.values();
@@ -90,7 +98,9 @@ impl WorkerArgs {
 
 fn check_key(name: &str) -> anyhow::Result<()> {
     let keys = Vec::from_iter(all(Scope::Broker).map(|key| key.name).filter(|key| {
-        key.starts_with(KEY_PREFIX) || key.starts_with(PLUGIN_PREFIX) || [MEMORY_KEY, CONNECTIONS_KEY].contains(key)
+        key.starts_with(KEY_PREFIX)
+            || key.starts_with(PLUGIN_PREFIX)
+            || [MEMORY_KEY, CONNECTIONS_KEY, WEBHOOKS_KEY].contains(key)
     }));
     if keys.contains(&name) || name.starts_with(TLS_PREFIX) || AUTHORIZER_KEYS.contains(&name) {
         return Ok(());

@@ -195,11 +195,15 @@ async fn start_node(directory: &Path, id: u32, settings: &[&str], policy: &Arc<T
         format!("--data-dir={}/{id}", directory.display()),
         format!("node.id={id}"),
     );
+    let file = directory.join("connections.properties");
+    std::fs::write(&file, "secret.url=http://127.0.0.1:1\nsender.secrets=long-enough").unwrap();
+    let connections = format!("millstream.connections.file={}", file.display());
     let common = [
         &*id,
         "controller.listener.names=CONTROLLER",
         "millstream.cluster.id=hg1RK-tcrIC9ZQhWJleeVg",
         "millstream.http.listeners=http://127.0.0.1:0",
+        &connections,
     ];
     let settings = common.iter().chain(settings).chain(&[
         "offsets.topic.num.partitions=1",

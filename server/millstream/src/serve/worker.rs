@@ -32,7 +32,7 @@ use crate::audit::AuditWriter;
 use crate::config::connections::ConnectionSource;
 use crate::config::worker::{IdFile, WorkerArgs};
 use crate::directories::draw;
-use crate::listeners::{AdvertisedEndpoints, Listeners, allowed_hosts, bind_http};
+use crate::listeners::{AdvertisedEndpoints, Listeners, allowed_hosts, bind_http, bind_webhooks};
 use crate::plugin_host::LazyHost;
 use crate::protection::Protection;
 use crate::telemetry;
@@ -66,8 +66,9 @@ async fn serve(
 ) -> anyhow::Result<()> {
     let registry = cluster.credentials.to_registry()?;
     let (mut signals, id_file) = (StopSignals::install()?, IdFile::open(directory)?);
-    let listeners = Listeners {
+    let mut listeners = Listeners {
         http: bind_http(&settings.http_listeners, || protection.gate(HTTP_LISTENER))?,
+        webhooks: bind_webhooks(&settings.webhook_listeners, &protection)?,
         ..Listeners::default()
     };
     let addresses: Result<Vec<_>, _> = listeners.http.iter().map(|it| it.socket.local_addr()).collect();
@@ -92,7 +93,7 @@ async fn serve(
     };
     let hosts = allowed_hosts(&settings, &unadvertised);
     let mut http = Http::start(
-        listeners.http,
+        listeners.take_http(),
         Vec::new(),
         &settings,
         hosts.clone(),

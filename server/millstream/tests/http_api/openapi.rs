@@ -29,6 +29,8 @@ const TAGS: &[(&str, &str)] = &[
     ("transactions", "Atomic writes, and the transactions of all producers"),
     ("schemas", "The schema registry, with the API of Confluent's"),
     ("pipelines", "Plan, apply and monitor pipelines"),
+    ("sources", "Incoming webhooks"),
+    ("sinks", "Deliver records to other systems, and list connections"),
     ("processors", "Deploy, test, monitor and pause stream processors"),
     ("modules", "WebAssembly modules and topic plugins"),
     ("stats", "Rates, sizes, lag and faults, with seven days of history"),

@@ -51,6 +51,7 @@ fault_codes! {
     UnenforcedAcls = "unenforced_acls";
     Certificate = "certificate";
     UnenforcedValidator = "unenforced_validator";
+    SourceFailed = "source_failed";
     InvalidConnections = "invalid_connections";
     ProcessorFault = "processor_fault";
 

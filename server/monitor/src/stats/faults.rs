@@ -165,6 +165,7 @@ fn of_cluster(fault: model::Fault, state: &ClusterState, brokers: &Brokers, now:
         FaultCode::Certificate => format!("Broker {id} needs a new certificate"),
         FaultCode::UnenforcedValidator => format!("Validators can be bypassed in {}", counted(count, "partition")),
         FaultCode::InvalidConnections => format!("Node {id} cannot read its connections"),
+        FaultCode::SourceFailed => format!("A source fails on node {id}"),
         FaultCode::ProcessorFault => "A processor has a fault".to_owned(),
         FaultCode::OfflineDirectory => format!("Broker {id} cannot write to a log directory"),
         FaultCode::FullDisk => format!("A disk of broker {id} is full"),

@@ -15,7 +15,7 @@ use super::{FIELDS_MAX, File, PIPELINES_MAX, Pipeline, SOURCES_MAX, TOPICS_MAX, 
 use crate::yaml::{Entry, Node, Position, Value};
 
 /// Editors find the schema of a JSON file in `$schema`.
-pub(super) const FILE_FIELDS: &[&str] = &["topics", "schemas", "pipelines", "sinks", "$schema"];
+pub(super) const FILE_FIELDS: &[&str] = &["topics", "schemas", "sources", "pipelines", "sinks", "$schema"];
 pub(super) const TOPIC_FIELDS: &[&str] = &["partitions", "replication_factor", "configs"];
 pub(super) const PIPELINE_FIELDS: &[&str] = &[
     "from",
@@ -63,6 +63,7 @@ impl Reader<'_> {
         let mut file = File {
             topics: Vec::new(),
             schemas: Vec::new(),
+            sources: Vec::new(),
             pipelines: Vec::new(),
             sinks: Vec::new(),
         };
@@ -73,6 +74,12 @@ impl Reader<'_> {
             file.schemas
                 .extend(self.text(entry).map(|path| (entry.name.clone(), path.to_owned())));
         }
+        for entry in self.section(&roots, "sources", PIPELINES_MAX) {
+            self.check_name(entry.at, "a source", &entry.name);
+            let text = text::own_text(self.lines, entry);
+            file.sources
+                .extend(self.webhook_source(&entry.name, &entry.value, text));
+        }
         for entry in self.section(&roots, "pipelines", PIPELINES_MAX) {
             self.check_name(entry.at, "a pipeline", &entry.name);
             let text = text::own_text(self.lines, entry);
@@ -80,10 +87,17 @@ impl Reader<'_> {
         }
         for entry in self.section(&roots, "sinks", PIPELINES_MAX) {
             self.check_name(entry.at, "a sink", &entry.name);
+            if file.sources.iter().any(|source| source.name.as_str() == entry.name) {
+                self.report(
+                    entry.at,
+                    "a source has the same name, and their dead letters would share a topic",
+                );
+            }
             let text = text::own_text(self.lines, entry);
             file.sinks.extend(self.sink(&entry.name, &entry.value, text));
         }
-        let count = file.topics.len() + file.schemas.len() + file.pipelines.len() + file.sinks.len();
+        let count =
+            file.topics.len() + file.schemas.len() + file.sources.len() + file.pipelines.len() + file.sinks.len();
         if count == 0 && !self.has_errors() {
             self.report(Position::START, "the file has neither `pipelines` nor `topics`");
         }
@@ -104,7 +118,7 @@ impl Reader<'_> {
             return self.pipeline(name, root, text.to_owned());
         }
         let fields = self.fields(root, "a file", FILE_FIELDS)?;
-        for entry in ["topics", "schemas", "sinks"]
+        for entry in ["topics", "schemas", "sources", "sinks"]
             .into_iter()
             .filter_map(|name| fields.get(name))
         {

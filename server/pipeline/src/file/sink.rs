@@ -161,7 +161,7 @@ impl Reader<'_> {
         Some((http, to))
     }
 
-    fn connection(&mut self, entry: &Entry) -> Option<String> {
+    pub(super) fn connection(&mut self, entry: &Entry) -> Option<String> {
         let name = self.text(entry)?;
         self.check_name(entry.value.at, "a connection", name);
         Some(name.to_owned())

@@ -22,6 +22,7 @@ mod plugin_plan;
 mod request;
 mod schema_plan;
 mod sink_plan;
+mod source_plan;
 mod table_replay;
 mod topic_plan;
 
@@ -56,6 +57,7 @@ pub use self::file_plan::{FilePlan, PipelineFile, TopicChange};
 pub use self::plan::{Plan, PlanAction};
 pub use self::sink_plan::SinkPlan;
 pub(crate) use self::table_replay::TABLE_REPLAYS_MAX;
+pub use source_plan::SourcePlan;
 
 /// How long a request waits for the tasks of an earlier version to end.
 const REPLACEMENT_WAIT_MAX: Duration = Duration::from_secs(15);
@@ -179,12 +181,18 @@ impl Plugins {
         writer.write_pipeline(name, Some(&record), &stages).await
     }
 
-    /// Refuses a processor that is part of a pipeline, or would get in the way of one or of a sink.
+    /// Refuses a processor that is part of a pipeline, or would get in the way of one, of a sink or of a source.
     pub(super) fn check_outside_pipelines(&self, name: &ProcessorName, next: Option<&Deployment>) -> Result<(), Error> {
         if self.find_sink(name).is_ok() {
             let detail =
                 format!("the name {name} belongs to a sink; change it with `millstream apply` or `millstream sink`");
             return Err(Error::new(Refusal::NameInUse, detail));
+        }
+        if self.find_source(name).is_ok() {
+            return Err(Error::new(
+                Refusal::NameInUse,
+                format!("the name {name} belongs to a source"),
+            ));
         }
         let owner = PipelineName::before_dot(name.as_str());
         if let Some(pipeline) = owner.filter(|it| self.pipeline(it).is_some()) {

@@ -29,6 +29,14 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
             SECRET,
         )
         .await;
+    let sink = json!({"from": "nothing", "start": "latest", "http": {"connection": SECRET}});
+    let source = json!({"webhook": {"connection": "sender", "verify": "token"}, "to": "nothing"});
+    for (request, body) in [
+        ("PUT /api/v1/sinks/secret-sink", sink),
+        ("PUT /api/v1/sources/secret-source", source),
+    ] {
+        User::Anonymous.until(&cluster.http[0], request, body, SECRET).await;
+    }
     let schema = json!({"schema": json!({"type": "fixed", "name": SECRET, "size": 1}).to_string()});
     let registered = User::Anonymous
         .until(&cluster.http[0], "POST /subjects/secret/versions", schema, SECRET)
@@ -79,6 +87,12 @@ pub(super) async fn every_route_refuses_mallory(cluster: &Cluster) {
             }
             // These routes need logins, which the scenarios in tests/cluster have.
             Rule::Own => assert!(!text.contains(SECRET), "{request}: {text}"),
+            Rule::Signed => {
+                let (status, text) = User::Mallory
+                    .http(node, &format!("{request}-source"), Value::Null)
+                    .await;
+                assert_eq!(status, 401, "{request}: {text}");
+            }
             Rule::Filtered => {
                 User::Ada.until(node, &request, Value::Null, SECRET).await;
                 let (status, text) = User::Mallory.http(node, &request, Value::Null).await;

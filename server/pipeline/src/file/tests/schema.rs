@@ -12,6 +12,7 @@ use crate::file::step::{
     AGGREGATE_FIELDS, DEDUPE_FIELDS, EXPLODE_FIELDS, JOIN_FIELDS, KINDS, LOOKUP_FIELDS, ROUTE_FIELDS, SCRIPT_FIELDS,
     SORT_FIELDS, TABLE_FIELDS, WASM_FIELDS,
 };
+use crate::file::webhook::{SOURCE_FIELDS, WEBHOOK_FIELDS};
 use crate::file::{FIELDS_MAX, NAME_LENGTH_MAX, PIPELINES_MAX, ROUTES_MAX, SCHEMA, STEPS_MAX, TOPICS_MAX};
 
 fn at(pointer: &str) -> Value {
@@ -32,6 +33,8 @@ fn the_schema_describes_the_fields_that_the_parser_knows() {
         ("", FILE_FIELDS),
         ("/definitions/topic", TOPIC_FIELDS),
         ("/definitions/pipeline", PIPELINE_FIELDS),
+        ("/definitions/source", SOURCE_FIELDS),
+        ("/definitions/webhook", WEBHOOK_FIELDS),
         ("/definitions/sink", SINK_FIELDS),
         ("/definitions/http", HTTP_FIELDS),
         ("/definitions/reply", REPLY_FIELDS),

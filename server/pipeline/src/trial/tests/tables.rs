@@ -33,6 +33,7 @@ struct Run {
     results: Vec<String>,
     reasons: Vec<String>,
     time_ms: i64,
+    has_typed_keys: bool,
 }
 
 fn stages(name: &str, text: &str) -> Vec<(ProcessorName, Deployment)> {
@@ -71,6 +72,7 @@ impl Run {
             results: Vec::new(),
             reasons: Vec::new(),
             time_ms: 0,
+            has_typed_keys,
         }
     }
 
@@ -99,7 +101,10 @@ impl Run {
 
         for (_, record) in output.records.into_iter().filter(|(name, _)| name.as_str() == "out") {
             assert!(record.headers.iter().all(|header| !header.name.starts_with("table.")));
-            let key = text(record.key.map(to_plain).as_deref()).unwrap();
+            let key = record
+                .key
+                .map(|key| if self.has_typed_keys { to_plain(key) } else { key });
+            let key = text(key.as_deref()).unwrap();
             let value = text(record.value.as_deref());
             self.results
                 .push(format!("{key} {}", value.as_deref().unwrap_or("deleted")));

@@ -1,4 +1,5 @@
-//! Plans a whole file: its topics, its pipelines in an order in which each finds its inputs, and its sinks. It changes nothing.
+//! Plans a whole file: its topics, its pipelines in an order in which each finds its inputs, its sinks and its sources.
+//! It changes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use security::{Operation, Resource};
 use super::candidate::Candidate;
 use super::plan::{Plan, Planner};
 use super::sink_plan::SinkPlan;
+use super::source_plan::SourcePlan;
 use super::topic_plan::internal;
 use crate::error::{Error, blocking};
 use crate::plugins::Plugins;
@@ -39,6 +41,8 @@ pub struct FilePlan {
     pub pipelines: Vec<Plan>,
     /// They are applied after the pipelines.
     pub sinks: Vec<SinkPlan>,
+    /// They are applied last, so that all readers get their first records.
+    pub sources: Vec<SourcePlan>,
     pub warnings: Vec<String>,
 }
 
@@ -67,6 +71,9 @@ impl Plugins {
             let change = planner.plan_declared(topic, &mut plan.warnings).await?;
             plan.topics.extend(change);
         }
+        for source in &parsed.sources {
+            plan.topics.extend(planner.plan_source_topic(source).await?);
+        }
         for sink in &parsed.sinks {
             plan.topics.extend(planner.plan_replies(sink, &candidates).await?);
         }
@@ -76,6 +83,9 @@ impl Plugins {
         }
         for sink in &parsed.sinks {
             plan.sinks.push(planner.plan_sink(sink).await?.plan);
+        }
+        for source in &parsed.sources {
+            plan.sources.push(planner.plan_source(source).await?);
         }
         for topic in &plan.topics {
             planner.check_growth(topic, &mut plan.warnings)?;

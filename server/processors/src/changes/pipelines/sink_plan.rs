@@ -22,6 +22,7 @@ use super::topic_plan::{Shape, internal};
 use crate::changes::deploying::check_count;
 use crate::changes::releases::{Unsupported, refuse_if_outdated};
 use crate::changes::topics::{MESSAGE_BYTES_KEY, changelog_configs, check_not_changelog, find_topic, output_configs};
+use crate::connections::Outside;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 use crate::{check, owner, topic_limits};
@@ -116,15 +117,8 @@ impl Planner<'_> {
             return Ok(None);
         }
 
-        let mut topic = copies_topic(to.clone(), self.shape(&sink.from).await?.as_ref());
-        let checked = topic_limits::fit(&self.plugins.client, &self.plugins.context, &mut topic).await?;
-        Ok(Some(TopicChange {
-            partitions: self.plan_topic(&topic, checked),
-            name: topic.name,
-            current_partitions: None,
-            replication_factor: topic.replication_factor,
-            configs: topic.configs,
-        }))
+        let topic = copies_topic(to.clone(), self.shape(&sink.from).await?.as_ref());
+        self.plan_as_declared(topic).await.map(Some)
     }
 
     /// The sinks that the records of these topics reach, also through other pipelines.
@@ -161,9 +155,9 @@ impl Planner<'_> {
         refuse_if_outdated(self.plugins, Unsupported::PipelinePart("sinks".to_owned()))?;
 
         let connection = &sink.http.connection;
-        let Some(endpoint) = self.plugins.connections.get(connection) else {
+        let Some(endpoint) = self.plugins.connections.get(connection).and_then(Outside::receiver) else {
             let detail = format!(
-                "sink {name} needs the connection {connection}, which this node does not have; define it in \
+                "sink {name} needs a connection {connection} with a URL, which this node does not have; define it in \
                  millstream.connections.file, or start the node with `--connection {connection}=URL`"
             );
             return Err(Error::new(Refusal::UnknownConnection, detail));
@@ -173,8 +167,8 @@ impl Planner<'_> {
                 format!("sink {name} cannot set `{parameter}`, because the URL of connection {connection} sets it");
             return Err(Error::field("path", reason));
         }
-        if self.plugins.find(name).is_ok() {
-            let detail = format!("processor {name} already exists; rename the sink");
+        if self.plugins.find(name).is_ok() || self.plugins.find_source(name).is_ok() {
+            let detail = format!("a processor or a source already has the name {name}; rename the sink");
             return Err(Error::new(Refusal::NameInUse, detail));
         }
 
@@ -340,7 +334,7 @@ fn settings(http: &HttpSink, deployment: &Deployment) -> [(&'static str, String)
 }
 
 /// A topic for copies of the input's records, which keep their timestamps.
-fn copies_topic(name: TopicName, input: Option<&Shape>) -> NewTopic {
+pub(super) fn copies_topic(name: TopicName, input: Option<&Shape>) -> NewTopic {
     let largest = input.and_then(|input| input.configs.get(MESSAGE_BYTES_KEY)?.parse().ok());
     NewTopic {
         partitions: input.map(|input| input.partitions),

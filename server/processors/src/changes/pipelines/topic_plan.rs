@@ -88,6 +88,18 @@ impl Planner<'_> {
         partitions
     }
 
+    /// For a missing topic that must exist before the pipelines of its file are applied.
+    pub(super) async fn plan_as_declared(&mut self, mut topic: NewTopic) -> Result<TopicChange, Error> {
+        let checked = topic_limits::fit(&self.plugins.client, &self.plugins.context, &mut topic).await?;
+        Ok(TopicChange {
+            partitions: self.plan_topic(&topic, checked),
+            name: topic.name,
+            current_partitions: None,
+            replication_factor: topic.replication_factor,
+            configs: topic.configs,
+        })
+    }
+
     pub(super) async fn check_topics(
         &self,
         candidate: &Candidate,

@@ -18,7 +18,7 @@ use super::attempts::Attempts;
 use super::reading::{Item, Read};
 use super::restore::{GONE, again};
 use super::{SinkTask, Subject};
-use crate::connections::Endpoint;
+use crate::connections::{Endpoint, Outside};
 
 const RECORDS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 16 << 20;
@@ -310,11 +310,15 @@ impl Subject {
         let name = &self.sink.http.connection;
         let missing = || {
             Halt::Again(format!(
-                "node {} does not have the connection {name}",
+                "node {} has no connection {name} with a URL",
                 self.parts.placement.node()
             ))
         };
-        self.parts.connections.get(name).ok_or_else(missing)
+        self.parts
+            .connections
+            .get(name)
+            .and_then(Outside::receiver)
+            .ok_or_else(missing)
     }
 
     fn log_failure(&self, failure: Option<&str>) {

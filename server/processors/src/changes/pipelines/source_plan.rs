@@ -1,0 +1,185 @@
+//! Checks a source and decides what applying it does. Whatever can refuse a request is here, before the first write.
+
+use std::sync::Arc;
+
+use client::CallContext;
+use client::admin::NewTopic;
+use deployment::ProcessorName;
+use deployment::source::Source as Stored;
+use deployment::write_rules::WriteRules;
+use pipeline::file::Source;
+
+use super::file_plan::TopicChange;
+use super::plan::{PlanAction, Planner};
+use super::sink_plan::copies_topic;
+use super::topic_plan::{Shape, internal};
+use crate::changes::releases::{Unsupported, refuse_if_outdated};
+use crate::changes::topics::{CLEANUP_KEY, COMPACTED, check_not_changelog};
+use crate::error::{Error, Refusal};
+use crate::owner::{self, Adoption};
+use crate::plugins::Plugins;
+use crate::topic_limits;
+
+const SOURCES_MAX: usize = 1_000;
+const VALIDATION_KEY: &str = "confluent.value.schema.validation";
+
+/// What applying a source does.
+#[derive(Clone, Debug)]
+pub struct SourcePlan {
+    pub name: ProcessorName,
+    pub action: PlanAction,
+    pub changes: Vec<String>,
+    pub create_topics: Vec<NewTopic>,
+    /// What is stored afterwards.
+    pub source: Stored,
+}
+
+impl Plugins {
+    pub(in crate::changes) async fn plan_source_change(
+        self: &Arc<Self>,
+        caller: &CallContext,
+        source: &Source,
+    ) -> Result<SourcePlan, Error> {
+        Planner::new(self, caller).plan_source(source).await
+    }
+}
+
+impl Planner<'_> {
+    pub(super) async fn plan_source(&mut self, source: &Source) -> Result<SourcePlan, Error> {
+        let mut plan = SourcePlan {
+            name: source.name.clone(),
+            action: PlanAction::Create,
+            changes: Vec::new(),
+            create_topics: Vec::new(),
+            source: self.checked_source(source).await?,
+        };
+
+        let to = &source.stored.to;
+        self.plan_if_missing(NewTopic::named(to.clone()), &mut plan).await?;
+        let shape = self.shape(to).await?;
+        if let Some(shape) = &shape {
+            self.check_takes_webhooks(source, shape)?;
+        }
+        let letters = copies_topic(plan.name.dead_letter_topic(), shape.as_ref());
+        self.plan_if_missing(letters, &mut plan).await?;
+
+        if let Ok(current) = self.plugins.find_source(&source.name) {
+            plan.succeed(&current.source);
+        }
+        Ok(plan)
+    }
+
+    /// The pipelines and sinks of the same file may read the topic of a source.
+    pub(super) async fn plan_source_topic(&mut self, source: &Source) -> Result<Option<TopicChange>, Error> {
+        let to = self.checked_source(source).await?.to;
+        if self.shape(&to).await?.is_some() {
+            return Ok(None);
+        }
+        self.plan_as_declared(NewTopic::named(to)).await.map(Some)
+    }
+
+    /// Returns it with the caller as its owner. The rights come first, so that no other refusal tells a stranger what exists.
+    async fn checked_source(&self, Source { name, stored, .. }: &Source) -> Result<Stored, Error> {
+        let plugins = self.plugins;
+        let mut source = stored.clone();
+        let mut adoption = Adoption::new(&plugins.client, self.caller);
+        adoption.add_source(name, &mut source).await;
+        adoption.finish()?;
+
+        refuse_if_outdated(plugins, Unsupported::PipelinePart("sources".to_owned()))?;
+        let unknown = |cause| {
+            Error::new(
+                Refusal::UnknownConnection,
+                format!("source {name} cannot verify webhooks: {cause}"),
+            )
+        };
+        plugins.sender_of(&source).map_err(unknown)?;
+
+        if plugins.processor(name).is_some() {
+            let detail = format!("a processor or a sink already has the name {name}; rename the source");
+            return Err(Error::new(Refusal::NameInUse, detail));
+        }
+        if plugins.find_source(name).is_err() && plugins.sources().len() >= SOURCES_MAX {
+            let detail = format!("a cluster can have at most {SOURCES_MAX} sources");
+            return Err(Error::new(Refusal::TooManyProcessors, detail));
+        }
+
+        if let Some(owner) = self.owner_of(&source.to) {
+            return Err(internal(&source.to, &owner));
+        }
+        if source.to == name.dead_letter_topic() || plugins.deployments.is_changelog(&source.to) {
+            return Err(Error::field(
+                "to",
+                format!("source {name} cannot write to topic {}", source.to),
+            ));
+        }
+        check_not_changelog(plugins, "to", &source.to).await?;
+        Ok(source)
+    }
+
+    /// Every webhook would otherwise become a dead letter.
+    fn check_takes_webhooks(&self, Source { name, stored, .. }: &Source, shape: &Shape) -> Result<(), Error> {
+        let to = &stored.to;
+        let has = |key: &str, word: &str| shape.configs.get(key).is_some_and(|value| value.contains(word));
+        if stored.key.is_none() && has(CLEANUP_KEY, COMPACTED) {
+            return Err(Error::field(
+                "key",
+                format!("source {name} needs a `key`, because topic {to} is compacted"),
+            ));
+        }
+
+        let has_serde = self
+            .plugins
+            .topic_plugins(to)
+            .is_some_and(|bound| bound.value_serde.is_some());
+        if has(VALIDATION_KEY, "true") && !has_serde {
+            let reason = format!(
+                "topic {to} takes only values with a schema, and source {name} stores each body as it is; write to another topic, and \
+                 copy from there with a pipeline that has an `output_subject`"
+            );
+            return Err(Error::field("to", reason));
+        }
+        Ok(())
+    }
+
+    async fn plan_if_missing(&mut self, mut topic: NewTopic, plan: &mut SourcePlan) -> Result<(), Error> {
+        if self.shape(&topic.name).await?.is_none() {
+            let checked = topic_limits::fit(&self.plugins.client, &self.plugins.context, &mut topic).await?;
+            self.plan_topic(&topic, checked);
+            plan.create_topics.push(topic);
+        }
+        Ok(())
+    }
+}
+
+impl SourcePlan {
+    /// Turns the creation of a source into a change of `current`.
+    fn succeed(&mut self, current: &Stored) {
+        let pairs = settings(&self.source).into_iter().zip(settings(current));
+        let changed = pairs.filter(|(new, old)| new != old);
+        self.changes =
+            Vec::from_iter(changed.map(|((key, new), (_, old))| format!("{key} changes from {old} to {new}")));
+
+        if self.changes.is_empty() {
+            self.source = current.clone();
+        } else {
+            self.source.version = current.version.saturating_add(1);
+        }
+        let is_same = self.changes.is_empty() && self.create_topics.is_empty();
+        self.action = if is_same { PlanAction::None } else { PlanAction::Update };
+    }
+}
+
+/// As a plan shows them.
+fn settings(source: &Stored) -> [(&'static str, String); 5] {
+    [
+        ("`connection`", source.connection.clone()),
+        ("`verify`", source.verify.name().to_owned()),
+        ("`key`", source.key.as_deref().unwrap_or("none").to_owned()),
+        ("`to`", source.to.to_string()),
+        (
+            "the owner",
+            owner::context_of(source.owner.as_ref()).principal.to_string(),
+        ),
+    ]
+}

@@ -1,1 +1,0 @@
-import{Zn as e,rn as t}from"./shared-aUtwIYLn.js";import{o as n,p as r}from"./index-B6z8SUav.js";function i({text:i}){let[a]=e();return t(r(n(i),a))}export{i as t};
