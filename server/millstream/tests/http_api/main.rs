@@ -249,6 +249,11 @@ async fn every_method_of_a_path_is_documented_and_the_reverse() {
 async fn every_change_needs_a_content_type_that_forces_a_preflight() {
     let server = TestServer::open(Limits::default()).await;
     for (path, methods) in documented() {
+        // A webhook needs a signature instead, which a web page cannot make.
+        if path.starts_with("/hooks/") {
+            continue;
+        }
+
         let target = path.replace(['{', '}'], "");
         for method in methods
             .iter()
