@@ -1,4 +1,4 @@
-// Links to a topic, to one of its messages, to a pipeline, to a source and to a sink.
+// Links to a topic, to one of its messages, and to a pipeline.
 import { Link } from "@tanstack/react-router";
 import { Fragment, type ReactNode } from "react";
 import { formatCount } from "../format";
@@ -18,22 +18,6 @@ export function PipelineLink({ pipeline, className = "wrap" }: { pipeline: strin
   return (
     <Link to="/pipelines/$pipeline" params={{ pipeline }} className={className}>
       {pipeline}
-    </Link>
-  );
-}
-
-export function SourceLink({ source, className = "wrap" }: { source: string; className?: string }) {
-  return (
-    <Link to="/sources/$source" params={{ source }} className={className}>
-      {source}
-    </Link>
-  );
-}
-
-export function SinkLink({ sink, className = "wrap" }: { sink: string; className?: string }) {
-  return (
-    <Link to="/sinks/$sink" params={{ sink }} className={className}>
-      {sink}
     </Link>
   );
 }

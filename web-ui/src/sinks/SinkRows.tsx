@@ -1,10 +1,11 @@
 // The table of sinks, with those that need attention first.
 import { formatCount } from "../format";
-import { SinkLink, TopicLink } from "../parts/Links";
+import { TopicLink } from "../parts/Links";
 import { type Column, Rows } from "../parts/Rows";
 import { STATES } from "../processors/describe";
 import { StateBadge } from "../processors/StateBadge";
 import type { ListedSink } from "./requests";
+import { SinkLink } from "./SinkLink";
 
 const COLUMNS: Column<ListedSink>[] = [
   { header: "Name", cell: ({ name }) => <SinkLink sink={name} className="name" /> },

@@ -1,9 +1,9 @@
 // The sinks that read a topic, below that topic in the drawing of a pipeline.
 import { useQuery } from "@tanstack/react-query";
 import { formatCount, formatQuantity } from "../format";
-import { SinkLink } from "../parts/Links";
 import { StateBadge } from "../processors/StateBadge";
 import { sinksQuery } from "./queries";
+import { SinkLink } from "./SinkLink";
 
 export function TopicSinks({ topic }: { topic: string }) {
   const sinks = useQuery(sinksQuery).data?.sinks.filter(({ from }) => from === topic) ?? [];

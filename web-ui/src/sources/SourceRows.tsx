@@ -1,10 +1,11 @@
 // The table of sources, with those that have failed first.
 import { formatCount } from "../format";
-import { SourceLink, TopicLink } from "../parts/Links";
+import { TopicLink } from "../parts/Links";
 import { type Column, Rows } from "../parts/Rows";
 import { STATES } from "../processors/describe";
 import { StateBadge } from "../processors/StateBadge";
 import { type Source, stateOf } from "./queries";
+import { SourceLink } from "./SourceLink";
 
 const COLUMNS: Column<Source>[] = [
   { header: "Name", cell: ({ name }) => <SourceLink source={name} className="name" /> },

@@ -1,9 +1,9 @@
 // The sources that write a topic, above that topic in the drawing of a pipeline.
 import { useQuery } from "@tanstack/react-query";
 import { formatCount, formatQuantity } from "../format";
-import { SourceLink } from "../parts/Links";
 import { StateBadge } from "../processors/StateBadge";
 import { sourcesQuery, stateOf } from "./queries";
+import { SourceLink } from "./SourceLink";
 
 export function TopicSources({ topic }: { topic: string }) {
   const sources = useQuery(sourcesQuery).data?.sources.filter(({ to }) => to === topic) ?? [];

@@ -8,7 +8,6 @@ import { useBootstrap } from "../brokers/queries";
 import { formatBytes, formatCount } from "../format";
 import { shellWord, Starts } from "../parts/Copy";
 import { Section } from "../parts/Head";
-import { SinkLink, SourceLink } from "../parts/Links";
 import { Note, QueryState } from "../parts/Notice";
 import { pageOf, Pager } from "../parts/Pager";
 import { type Column, Rows, sortRows } from "../parts/Rows";
@@ -16,6 +15,8 @@ import { spanOf, Throughput } from "../parts/Throughput";
 import { TimeChart } from "../parts/TimeChart";
 import { topicHistoryQuery, usageQuery } from "./queries";
 import { INCOMPLETE_TEXT, ROLE_TEXTS, SOURCE_ROLE_TEXT } from "./UsersNote";
+import { SinkLink } from "../sinks/SinkLink";
+import { SourceLink } from "../sources/SourceLink";
 
 const GROUPS_PER_PAGE = 20;
 

@@ -1,1 +1,0 @@
-import{sn as e,tr as t}from"./shared-DRpd6l3q.js";import{o as n,p as r}from"./index-Bp-YvpXt.js";function i({text:i}){let[a]=t();return e(r(n(i),a))}export{i as t};

@@ -1,0 +1,1 @@
+import{h as e,j as t}from"./libraries-C4tmFJX5.js";var n=t();function r({sink:t,className:r=`wrap`}){return(0,n.jsx)(e,{to:`/sinks/$sink`,params:{sink:t},className:r,children:t})}function i({source:t,className:r=`wrap`}){return(0,n.jsx)(e,{to:`/sources/$source`,params:{source:t},className:r,children:t})}export{r as n,i as t};
