@@ -46,7 +46,7 @@ WRITES, READS = "--producer --topic orders", "--consumer --topic orders --group 
 EVENTS = {"accept": "text/event-stream"}
 INSTANCE = {"name": "clerk", "format": "text", "auto.offset.reset": "earliest", "auto.commit.enable": "false"}
 POLL = {"topics": ["orders"], "limit": 1, "value_format": "text"}
-OPEN_ROUTE = re.compile(r"/|/openapi\.json|/(ui|docs|health)(/.*)?|/api/v1/login(/.*)?")
+OPEN_ROUTE = re.compile(r"/|/openapi\.json|/(ui|docs|health)(/.*)?|/api/v1/login(/.*)?|/hooks/.*")
 PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 
 

@@ -4,6 +4,7 @@ import collections
 import contextlib
 import itertools
 import random
+import re
 import threading
 import time
 
@@ -15,6 +16,7 @@ from tests.cluster.workers import apache_kafka, expect_members
 from tests.harness import wire
 from tests.harness.cluster import WAIT_SECONDS, until, until_equal
 from tests.harness.receiver import Receiver, Response
+from tests.harness.server import ROOT
 
 PARTITIONS = 3
 ENRICH = {"method": "GET", "path": "/customers/{id}", "parameters": {"id": "value.customer"}, "reply": {"as": "profile", "to": "enriched"}}
@@ -178,6 +180,9 @@ def status_410_stops_a_sink_until_it_is_resumed(cluster, _admin):
         sinks.send([("a", 1)])
         contains(sinks.wait_for_fault("notify", "processor_failed"), "410")
         contains(sinks.command("cluster", "health", code=1), "notify", "has stopped")
+        documented = re.findall(r"(?m)^\| `(\w*sink_\w+)`", (ROOT / "docs/reference/metrics.md").read_text())
+        assert documented, "the manual lists no metric of sinks"
+        contains(cluster.brokers[0].text("GET", "/metrics"), *(f"millstream_{name}{{" for name in documented))
         subject = {"kind": "sink", "name": "notify"}
         until(lambda: [fault for fault in sinks.api("GET", "stats/overview")["faults"] if fault["subject"] == subject], "the overview has it")
         equal([("orders", 1)], [(topic["name"], topic["processors"]) for topic in sinks.api("GET", "stats/topics")["topics"]], "the readers")
