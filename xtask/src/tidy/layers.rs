@@ -80,6 +80,7 @@ const LAYERS: &[Layer] = &[
     shell("tls", &["model", "config"]),
     shell("network", &["memory", "model", "protocol", "security", "config", "tls"]),
     shell("client", &["memory", "model", "protocol", "security", "tls", "network"]),
+    shell("bucket", &["model", "client"]),
     shell(
         "registry",
         &["model", "config", "plugin", "schemas", "security", "client"],
@@ -124,6 +125,7 @@ const LAYERS: &[Layer] = &[
             "schemas",
             "security",
             "client",
+            "bucket",
             "registry",
         ],
     ),
