@@ -44,7 +44,13 @@ pub struct SinkSummary {
 pub struct SinkStatus {
     #[serde(flatten)]
     pub summary: SinkSummary,
-    pub http: SinkHttp,
+    /// Exactly one of `http`, `postgres` and `files` is not null.
+    #[schema(required)]
+    pub http: Option<SinkHttp>,
+    #[schema(required)]
+    pub postgres: Option<SinkPostgres>,
+    #[schema(required)]
+    pub files: Option<SinkFiles>,
     /// The user as whom it runs, such as `User:ada`. Null if it was applied without a login.
     #[schema(required)]
     pub owner: Option<String>,
@@ -72,6 +78,21 @@ pub struct SinkHttp {
     pub reply_as: Option<String>,
 }
 
+/// The settings of `postgres`.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct SinkPostgres {
+    pub table: String,
+    /// Empty if rows are appended.
+    pub upsert: Vec<String>,
+}
+
+/// The settings of `files`, with their defaults.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct SinkFiles {
+    pub prefix: String,
+    pub every_ms: u64,
+}
+
 /// A task, which delivers one partition.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct SinkTask {
@@ -84,7 +105,7 @@ pub struct SinkTask {
     pub position: Option<i64>,
     #[schema(required)]
     pub lag: Option<i64>,
-    /// The records that it holds, at most 1,000.
+    /// The records that it has read and not yet delivered.
     pub waiting: u32,
     /// Those among them that have failed.
     pub failing: u32,
@@ -92,18 +113,20 @@ pub struct SinkTask {
     pub concurrency: u32,
 }
 
-/// One request.
+/// One request, one transaction of a database, or one upload.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct SinkAttempt {
     /// When it ended, in milliseconds since the Unix epoch.
     pub time_ms: i64,
     pub duration_ms: u64,
     pub partition: i32,
+    /// That of its first record.
     pub offset: i64,
     pub success: bool,
+    /// The HTTP status.
     #[schema(required)]
     pub status: Option<u16>,
-    /// Why there is no status.
+    /// Why it has failed, if there is no status.
     #[schema(required)]
     pub error: Option<String>,
     /// The first 512 bytes of the response, with the connection's secrets hidden. Null unless the caller may use the connection and

@@ -18,10 +18,20 @@ pub const COMMIT_KEY: &[u8] = b"sink";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sink {
-    pub http: HttpSink,
+    #[serde(flatten)]
+    pub target: Target,
     /// By partition: the offset that an operator has last told the sink to give up on.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub skipped: Offsets,
+}
+
+/// Where the records go.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Target {
+    Http(HttpSink),
+    Postgres(PostgresSink),
+    Files(FilesSink),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +60,25 @@ pub enum Method {
     Patch,
     Get,
     Delete,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PostgresSink {
+    pub connection: String,
+    /// As SQL writes it, such as `sales."Revenue"`.
+    pub table: String,
+    /// The columns that identify a row. Without them, rows are appended.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub upsert: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FilesSink {
+    pub connection: String,
+    /// A folder below the connection's URL, without a `/` at either end.
+    pub prefix: String,
+    /// How long a record waits at most for its file.
+    pub every_ms: u64,
 }
 
 /// What a task has done. Each commit replaces the last.
@@ -125,7 +154,7 @@ pub struct SinkProgress {
     pub retention_risk: Option<String>,
 }
 
-/// One request.
+/// One request, one transaction of a database, or one upload.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Attempt {
@@ -144,6 +173,37 @@ pub struct Attempt {
 #[must_use]
 pub fn stand_in_topic(connection: &str) -> String {
     format!("__connection.{connection}")
+}
+
+impl Target {
+    /// Its field in a file.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Target::Http(_) => "http",
+            Target::Postgres(_) => "postgres",
+            Target::Files(_) => "files",
+        }
+    }
+
+    /// What its connection must have.
+    #[must_use]
+    pub const fn needed_url(&self) -> &'static str {
+        match self {
+            Target::Http(_) => "an http or https URL",
+            Target::Postgres(_) => "a postgres URL",
+            Target::Files(_) => "an s3 or file URL",
+        }
+    }
+
+    #[must_use]
+    pub fn connection(&self) -> &str {
+        match self {
+            Target::Http(http) => &http.connection,
+            Target::Postgres(postgres) => &postgres.connection,
+            Target::Files(files) => &files.connection,
+        }
+    }
 }
 
 impl Method {
@@ -223,7 +283,8 @@ impl Deployment {
     /// False for a sink without `reply`.
     #[must_use]
     pub fn has_output(&self) -> bool {
-        self.sink.as_ref().is_none_or(|sink| sink.http.reply_as.is_some())
+        let has_reply = |sink: &Sink| matches!(&sink.target, Target::Http(http) if http.reply_as.is_some());
+        self.sink.as_ref().is_none_or(has_reply)
     }
 
     /// What users call it.
@@ -237,6 +298,17 @@ impl Deployment {
 mod tests {
     use super::*;
     use crate::records::{decode_value, encode_value};
+
+    #[test]
+    fn a_sink_keeps_its_stored_form() {
+        for stored in [
+            r#"{"http":{"connection":"a","method":"GET","path":"","concurrency":1,"timeout_ms":2,"give_up_after_ms":3},"skipped":{"0":7}}"#,
+            r#"{"postgres":{"connection":"a","table":"b","upsert":["c"]}}"#,
+            r#"{"files":{"connection":"a","prefix":"b","every_ms":1000}}"#,
+        ] {
+            assert_eq!(encode_value(&decode_value::<Sink>(stored.as_bytes()).unwrap()), stored);
+        }
+    }
 
     #[test]
     fn a_commit_keeps_its_stored_form() {

@@ -163,7 +163,7 @@ fn topic_of_subject(deployment: &Deployment) -> Option<&str> {
 }
 
 fn topic_of_connection(deployment: &Deployment) -> Option<String> {
-    Some(stand_in_topic(&deployment.sink.as_ref()?.http.connection))
+    Some(stand_in_topic(deployment.sink.as_ref()?.target.connection()))
 }
 
 fn read_topics(name: &ProcessorName, deployment: &Deployment) -> Vec<TopicName> {

@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 
 use api::processor_status::{ProcessorFault, ProcessorState, TaskState};
-use api::sinks::{SinkAttempt, SinkHttp, SinkStatus, SinkSummary, SinkTask, Sinks};
+use api::sinks::{SinkAttempt, SinkFiles, SinkHttp, SinkPostgres, SinkStatus, SinkSummary, SinkTask, Sinks};
 use axum::Json;
 use axum::extract::State;
 use client::CallContext;
 use client::clock::now;
 use deployment::ProcessorName;
 use deployment::running::{Deployed, ProcessorStatus, TaskStatus};
-use deployment::sink::HttpSink;
+use deployment::sink::{HttpSink, Target};
 use gateway::Gateway;
 use gateway::problem::Problem;
 use gateway::routes::Rule;
@@ -29,8 +29,8 @@ pub(super) async fn find(gateway: &Gateway, name: &ProcessorName) -> Result<Proc
     Ok(gateway.plugins.sink_statuses(vec![sink]).await.remove(0))
 }
 
-fn http_of(deployed: &Deployed) -> &HttpSink {
-    &deployed.deployment.sink.as_ref().expect("it is a sink").http
+fn target_of(deployed: &Deployed) -> &Target {
+    &deployed.deployment.sink.as_ref().expect("it is a sink").target
 }
 
 pub(super) fn show_summary(status: &ProcessorStatus) -> SinkSummary {
@@ -48,7 +48,7 @@ pub(super) fn show_summary(status: &ProcessorStatus) -> SinkSummary {
             .sum::<Option<i64>>()
             .filter(|_| !status.tasks.is_empty()),
         from: deployment.input.to_string(),
-        connection: http_of(&status.deployed).connection.clone(),
+        connection: target_of(&status.deployed).connection().to_owned(),
         to: deployment.outputs().next().map(ToString::to_string),
         delivered: counts().map(|counts| counts.delivered).fold(0, u64::saturating_add),
         rejected: counts().map(|counts| counts.rejected).fold(0, u64::saturating_add),
@@ -157,9 +157,11 @@ pub(crate) async fn status(
     let transaction = awaited_transaction(&gateway, &context, &status).await;
 
     let now = now();
-    Ok(Json(SinkStatus {
+    let mut shown = SinkStatus {
         summary: show_summary(&status),
-        http: show_http(http_of(&status.deployed)),
+        http: None,
+        postgres: None,
+        files: None,
         owner: status.deployed.deployment.owner.as_ref().map(|owner| owner.principal()),
         dead_letter_topic: name.dead_letter_topic().to_string(),
         faults: status.faults(now).into_iter().map(show_fault).collect(),
@@ -171,5 +173,22 @@ pub(crate) async fn status(
             .collect(),
         tasks: status.tasks.iter().map(show_task).collect(),
         attempts: show_attempts(&gateway, &context, &status),
-    }))
+    };
+
+    match target_of(&status.deployed) {
+        Target::Http(http) => shown.http = Some(show_http(http)),
+        Target::Postgres(postgres) => {
+            shown.postgres = Some(SinkPostgres {
+                table: postgres.table.clone(),
+                upsert: postgres.upsert.clone(),
+            });
+        }
+        Target::Files(files) => {
+            shown.files = Some(SinkFiles {
+                prefix: files.prefix.clone(),
+                every_ms: files.every_ms,
+            });
+        }
+    }
+    Ok(Json(shown))
 }

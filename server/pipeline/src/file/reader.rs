@@ -67,6 +67,29 @@ impl<'s> Reader<'s> {
         }
     }
 
+    /// Reads a text that has one sink or one source at its top level. `needs` names the fields that it must have.
+    pub(super) fn read_one<T>(
+        bytes: &[u8],
+        noun: &str,
+        name: &str,
+        needs: &str,
+        read: impl FnOnce(&mut Reader<'_>, &Node, String) -> Option<T>,
+    ) -> Result<T, Vec<FileError>> {
+        let source = super::source::read(bytes)?;
+        let mut reader = Reader::new(&source);
+        reader.check_name(Position::START, &format!("a {noun}"), name);
+
+        let result = match &source.documents[..] {
+            [] => reader.fail(Position::START, format!("the text is empty; a {noun} needs {needs}")),
+            [root] => read(&mut reader, root, source.text.clone()),
+            [_, second, ..] => reader.fail(
+                second.at,
+                format!("expected one {noun}, but a second document begins here"),
+            ),
+        };
+        reader.finish(result)
+    }
+
     pub(super) fn finish<T>(self, result: Option<T>) -> Result<T, Vec<FileError>> {
         if !self.has_errors() {
             return result.ok_or_else(|| vec![FileError::new(Position::START, "expected a pipeline")]);

@@ -1,12 +1,13 @@
 //! Reads the sinks of a file. A sink names a connection, and never a host or a secret.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use connector::PathTemplate;
 use deployment::Deployment;
 use deployment::operation::Operation;
 use deployment::records::{From as Start, Guarantee, ProcessorName, StateSettings};
-use deployment::sink::{self, HttpSink, Method};
+use deployment::sink::{self, FilesSink, HttpSink, Method, PostgresSink, Target};
 use model::TopicName;
 use plugin::host::ModuleLimits;
 use plugin::schemas::InputFormat;
@@ -15,10 +16,11 @@ use super::error::{FileError, brief};
 use super::expressions::Role;
 use super::reader::{DURATION_MS_MAX, Fields, Reader};
 use super::step::TOPIC_SCOPE;
-use super::{FIELDS_MAX, rules, source};
-use crate::yaml::{Entry, Node, Position};
+use super::{FIELDS_MAX, rules};
+use crate::yaml::{Entry, Node};
 
-pub(super) const SINK_FIELDS: &[&str] = &["from", "start", "http"];
+pub(super) const SINK_FIELDS: &[&str] = &["from", "start", "http", "postgres", "files"];
+const TARGETS: [&str; 3] = ["http", "postgres", "files"];
 pub(super) const HTTP_FIELDS: &[&str] = &[
     "connection",
     "method",
@@ -30,6 +32,13 @@ pub(super) const HTTP_FIELDS: &[&str] = &[
     "reply",
 ];
 pub(super) const REPLY_FIELDS: &[&str] = &["as", "to"];
+pub(super) const POSTGRES_FIELDS: &[&str] = &["connection", "table", "upsert"];
+pub(super) const FILES_FIELDS: &[&str] = &["connection", "prefix", "every"];
+/// An index of PostgreSQL has no more columns.
+pub(super) const UPSERT_COLUMNS_MAX: usize = 32;
+const PREFIX_BYTES_MAX: usize = 200;
+const EVERY_MS_DEFAULT: i64 = 300_000;
+const EVERY_MS_RANGE: RangeInclusive<i64> = 1_000..=86_400_000;
 pub(super) const CONCURRENCY_MAX: u32 = 256;
 const CONCURRENCY_DEFAULT: u32 = 16;
 const TIMEOUT_MS_DEFAULT: i64 = 15_000;
@@ -43,7 +52,7 @@ pub struct Sink {
     pub text: String,
     pub from: TopicName,
     pub start: Option<Start>,
-    pub http: HttpSink,
+    pub target: Target,
     /// The topic for the results of `reply`.
     pub to: Option<TopicName>,
 }
@@ -54,16 +63,13 @@ impl Sink {
     /// # Errors
     /// The mistakes in the order of the text, at least one.
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Sink, Vec<FileError>> {
-        let source = source::read(bytes)?;
-        let mut reader = Reader::new(&source);
-        reader.check_name(Position::START, "a sink", name);
-
-        let sink = match &source.documents[..] {
-            [] => reader.fail(Position::START, "the text is empty; a sink needs `from` and `http`"),
-            [root] => reader.sink(name, root, source.text.clone()),
-            [_, second, ..] => reader.fail(second.at, "expected one sink, but a second document begins here"),
-        };
-        reader.finish(sink)
+        Reader::read_one(
+            bytes,
+            "sink",
+            name,
+            "`from` and a target, such as `http`",
+            |reader, root, text| reader.sink(name, root, text),
+        )
     }
 
     /// Its first version, without an owner.
@@ -97,7 +103,7 @@ impl Sink {
             owner: None,
             stage: None,
             sink: Some(sink::Sink {
-                http: self.http.clone(),
+                target: self.target.clone(),
                 skipped: BTreeMap::new(),
             }),
         }
@@ -112,24 +118,115 @@ impl Reader<'_> {
 
         let from = self.required(&fields, "from").and_then(|entry| self.topic(entry));
         let start = fields.get("start").and_then(|entry| self.start(entry));
-        let (http, to) = self.required(&fields, "http").and_then(|entry| self.http(entry))?;
+        let (target, to) = self.target(name, &fields)?;
 
         Some(Sink {
             name: ProcessorName::new(name).ok()?,
             text,
             from: from?.value,
             start,
-            http,
+            target,
             to,
         })
     }
 
-    fn http(&mut self, entry: &Entry) -> Option<(HttpSink, Option<TopicName>)> {
+    /// Also returns the topic for the results of `reply`.
+    fn target(&mut self, name: &str, fields: &Fields<'_>) -> Option<(Target, Option<TopicName>)> {
+        let mut given = TARGETS.iter().filter_map(|target| fields.get(target));
+        let Some(entry) = given.next() else {
+            if !TARGETS.iter().any(|target| fields.is_misspelt(target)) {
+                self.report(fields.at, "a sink needs `http`, `postgres` or `files`");
+            }
+            return None;
+        };
+        if let Some(second) = given.next() {
+            let message = format!("a sink has one target; make another sink for `{}`", second.name);
+            return self.fail(second.at, message);
+        }
         if let Some(url) = entry.value.get("url") {
             let message = "a sink names a `connection`, and the node defines its URL, as with `--connection NAME=URL`";
             return self.fail(url.at, message);
         }
 
+        match entry.name.as_str() {
+            "postgres" => Some((Target::Postgres(self.postgres(entry)?), None)),
+            "files" => Some((Target::Files(self.files(name, entry)?), None)),
+            _ => self.http(entry).map(|(http, to)| (Target::Http(http), to)),
+        }
+    }
+
+    fn postgres(&mut self, entry: &Entry) -> Option<PostgresSink> {
+        let fields = self.fields(&entry.value, "`postgres`", POSTGRES_FIELDS)?;
+        let connection = self
+            .required(&fields, "connection")
+            .and_then(|entry| self.connection(entry));
+        let table = self.required(&fields, "table").and_then(|entry| self.text(entry));
+        let upsert = fields.get("upsert").and_then(|entry| self.upsert_columns(entry));
+
+        Some(PostgresSink {
+            connection: connection?,
+            table: table?.to_owned(),
+            upsert: upsert.unwrap_or_default(),
+        })
+    }
+
+    /// One name, or a list of them.
+    fn upsert_columns(&mut self, entry: &Entry) -> Option<Vec<String>> {
+        const EXPECTED: &str = "`upsert` needs the columns that identify a row, such as [id]";
+        let nodes = match entry.value.scalar() {
+            Some(_) => std::slice::from_ref(&entry.value),
+            None => self.items(&entry.value, "`upsert`", UPSERT_COLUMNS_MAX)?,
+        };
+        if nodes.is_empty() {
+            return self.fail(entry.value.at, EXPECTED);
+        }
+
+        let mut columns = Vec::new();
+        for node in nodes {
+            let Some(name) = node.scalar().filter(|_| !node.is_null()).map(|scalar| &scalar.text) else {
+                return self.fail(node.at, EXPECTED);
+            };
+            if columns.contains(name) {
+                return self.fail(node.at, format!("`upsert` has `{}` twice", brief(name)));
+            }
+            columns.push(name.clone());
+        }
+        Some(columns)
+    }
+
+    fn files(&mut self, name: &str, entry: &Entry) -> Option<FilesSink> {
+        let fields = self.fields(&entry.value, "`files`", FILES_FIELDS)?;
+        let connection = self
+            .required(&fields, "connection")
+            .and_then(|entry| self.connection(entry));
+        let prefix = fields.get("prefix").and_then(|entry| self.prefix(entry));
+        let every_ms = fields
+            .get("every")
+            .and_then(|entry| self.duration(entry, EVERY_MS_RANGE));
+
+        Some(FilesSink {
+            connection: connection?,
+            prefix: prefix.unwrap_or(name).to_owned(),
+            every_ms: every_ms.unwrap_or(EVERY_MS_DEFAULT).unsigned_abs(),
+        })
+    }
+
+    fn prefix<'a>(&mut self, entry: &'a Entry) -> Option<&'a str> {
+        let prefix = self.text(entry)?.trim_matches('/');
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-=".contains(&byte);
+        let is_folder = |name: &str| !name.is_empty() && !name.starts_with('.') && name.bytes().all(is_allowed);
+
+        if prefix.len() > PREFIX_BYTES_MAX || !prefix.split('/').all(is_folder) {
+            let message = format!(
+                "`prefix` must be folders such as shop/orders, with at most {PREFIX_BYTES_MAX} characters from a-z, A-Z, 0-9, '.', \
+                 '_', '-' and '='; no folder can start with '.'"
+            );
+            return self.fail(entry.value.at, message);
+        }
+        Some(prefix)
+    }
+
+    fn http(&mut self, entry: &Entry) -> Option<(HttpSink, Option<TopicName>)> {
         let fields = self.fields(&entry.value, "`http`", HTTP_FIELDS)?;
         let connection = self
             .required(&fields, "connection")
@@ -231,7 +328,7 @@ mod tests {
             Sink::parse("enrich", sink.text.as_bytes()).unwrap().deployment(),
             sink.deployment()
         );
-        assert_eq!((sink.http.concurrency, sink.http.timeout_ms), (16, 15_000));
+        assert!(matches!(&sink.target, Target::Http(http) if (http.concurrency, http.timeout_ms) == (16, 15_000)));
         assert_eq!(sink.deployment().outputs().count(), 1);
     }
 
@@ -254,6 +351,28 @@ mod tests {
         ] {
             let errors = Sink::parse("s", format!("from: a\nhttp: {{ {fields} }}").as_bytes()).unwrap_err();
             assert!(errors[0].message.contains(cause), "{fields}: {errors:?}");
+        }
+    }
+
+    #[test]
+    fn a_mistake_in_a_target_names_its_cause() {
+        for (target, cause) in [
+            ("", "needs `http`, `postgres` or `files`"),
+            ("postgresql: { connection: a, table: b }", "did you mean `postgres`"),
+            ("http: { connection: a }\nfiles: { connection: a }", "one target"),
+            ("postgres: { url: 'postgres://h/d' }", "the node defines its URL"),
+            ("postgres: { connection: a }", "needs `table`"),
+            ("postgres: { connection: a, table: b, upsert: [] }", "such as [id]"),
+            ("postgres: { connection: a, table: b, upsert: [c, c] }", "twice"),
+            ("files: { connection: a, prefix: b/../../c }", "must be folders"),
+            ("files: { connection: a, prefix: 'b\\c' }", "must be folders"),
+            ("files: { connection: a, every: 10ms }", "between 1s and"),
+        ] {
+            let errors = Sink::parse("s", format!("from: a\n{target}").as_bytes()).unwrap_err();
+            assert!(
+                errors.len() == 1 && errors[0].message.contains(cause),
+                "{target}: {errors:?}"
+            );
         }
     }
 }

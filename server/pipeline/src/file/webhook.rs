@@ -7,8 +7,8 @@ use expression::Scope;
 use super::error::FileError;
 use super::expressions::Role;
 use super::reader::Reader;
-use super::{rules, source};
-use crate::yaml::{Entry, Node, Position};
+use super::rules;
+use crate::yaml::{Entry, Node};
 
 pub(super) const SOURCE_FIELDS: &[&str] = &["webhook", "key", "to"];
 pub(super) const WEBHOOK_FIELDS: &[&str] = &["connection", "verify"];
@@ -28,16 +28,9 @@ impl Source {
     /// # Errors
     /// The mistakes in the order of the text, at least one.
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Source, Vec<FileError>> {
-        let file = source::read(bytes)?;
-        let mut reader = Reader::new(&file);
-        reader.check_name(Position::START, "a source", name);
-
-        let source = match &file.documents[..] {
-            [] => reader.fail(Position::START, "the text is empty; a source needs `webhook` and `to`"),
-            [root] => reader.webhook_source(name, root, file.text.clone()),
-            [_, second, ..] => reader.fail(second.at, "expected one source, but a second document begins here"),
-        };
-        reader.finish(source)
+        Reader::read_one(bytes, "source", name, "`webhook` and `to`", |reader, root, text| {
+            reader.webhook_source(name, root, text)
+        })
     }
 }
 

@@ -22,6 +22,7 @@ mod plugin_plan;
 mod request;
 mod schema_plan;
 mod sink_plan;
+mod sink_target;
 mod source_plan;
 mod table_replay;
 mod topic_plan;

@@ -1,39 +1,44 @@
 //! One run of a sink's task: it restores its position, then reads, sends and commits until it is stopped or fails.
 //!
 //! ```text
-//! reading ──► connector::Window ──► requests, each a tokio task ──► answers ──► commit: results, dead letters, position
+//! reading ──► the loop of the target: http, postgres or files ──► commit: results, dead letters, position
 //! ```
 //! Invariants:
-//! - A request is sent outside any transaction. After a crash, those since the last commit are sent again.
+//! - The target is called outside any transaction of the cluster.
 //! - Results and dead letters commit in one transaction with the position, so they never repeat.
-//! - No request, however slow, delays a commit or a command.
+//! - No call, however slow, delays a command by more than a moment.
 
-mod attempts;
 mod commit;
-mod delivery;
+mod http;
+mod progress;
 mod reading;
 mod restore;
 mod retention;
 
 use std::convert::Infallible;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::{BackOff, CallContext};
 use deployment::running::TaskPhase;
-use deployment::sink::{Sink, SinkCommit};
+use deployment::sink::{Sink, SinkCommit, Target};
 use deployment::{Deployment, ProcessorName};
-use model::{LeaderEpoch, TopicId, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Offset, TopicId, TopicPartition};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use self::delivery::Delivery;
+use self::restore::again;
 use super::board::TaskEntry;
 use super::halt::Halt;
 use super::launch::{Command, Launch};
 use super::parts::TaskParts;
 use super::task_log::TaskLog;
+use crate::connections::Outside;
+
+/// A pause or a stop waits this long for the calls in flight. The others are made again later.
+const DRAIN_WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct SinkTask {
     subject: Arc<Subject>,
@@ -132,13 +137,27 @@ impl SinkTask {
         loop {
             self.wait_while_paused().await?;
             let before = self.committed.position.clone();
-            let delivered = Delivery::new(self)?.run().await;
+            let delivered = self.deliver().await;
 
             if self.committed.position != before {
                 back_off.reset();
             }
             delivered?;
         }
+    }
+
+    /// Returns when the task is paused or stopped.
+    async fn deliver(&mut self) -> Result<(), Halt> {
+        let subject = self.subject.clone();
+        subject.check_start().await?;
+
+        let delivered = match &subject.sink.target {
+            Target::Http(http) => http::Delivery::new(self, http)?.run().await,
+            Target::Postgres(_) => Err(subject.missing_connection()),
+            Target::Files(_) => Err(subject.missing_connection()),
+        };
+        progress::hide_waiting(&subject.entry);
+        delivered
     }
 
     /// A paused task holds no records.
@@ -170,6 +189,61 @@ impl SinkTask {
 }
 
 impl Subject {
+    /// Nothing is delivered whose outcome could not be written.
+    async fn check_start(&self) -> Result<(), Halt> {
+        let parts = &self.parts;
+        self.check_rights()?;
+
+        for topic in self
+            .deployment
+            .outputs()
+            .cloned()
+            .chain([self.name.dead_letter_topic()])
+        {
+            if parts.placement.layout().topic(topic.as_str()).is_none() {
+                let found = parts.client.describe_topic(&parts.context, &topic).await;
+                found.map_err(|error| match error.code() {
+                    ErrorCode::UnknownTopicOrPartition => {
+                        Halt::Again(format!("topic {topic} does not exist; apply the sink again"))
+                    }
+                    _ => again(error),
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_rights(&self) -> Result<(), Halt> {
+        self.parts.check_rights(&self.owner, &self.name, &self.deployment)
+    }
+
+    /// Call it before each attempt. A record can wait for days, and a right or a connection can go meanwhile.
+    fn connection<T>(&self, of_kind: impl FnOnce(Outside) -> Option<T>) -> Result<T, Halt> {
+        self.check_rights()?;
+        let outside = self.parts.connections.get(self.sink.target.connection());
+        outside.and_then(of_kind).ok_or_else(|| self.missing_connection())
+    }
+
+    fn missing_connection(&self) -> Halt {
+        let target = &self.sink.target;
+        Halt::Again(format!(
+            "node {} has no connection {} with {}",
+            self.parts.placement.node(),
+            target.connection(),
+            target.needed_url()
+        ))
+    }
+
+    fn deleted_unread(&self, Range { start, end }: &Range<Offset>) -> Halt {
+        let Subject { name, input, .. } = self;
+        Halt::Stop(format!(
+            "the offsets {start} to {} of {input} were deleted before their delivery; to go on without them, run `millstream sink skip \
+             {name} --partition {}`",
+            end.get() - 1,
+            input.partition
+        ))
+    }
+
     /// The advice for a position that no longer fits its topic.
     fn way_to_start_over(&self) -> String {
         format!(

@@ -7,7 +7,9 @@ use serde_json::Value;
 use crate::file::document::{ALLOWANCES, FILE_FIELDS, GUARANTEES, PIPELINE_FIELDS, TOPIC_FIELDS};
 use crate::file::edits::{FILTER_FIELDS, TOMBSTONE_RULES};
 use crate::file::operation::{EMIT_MODES, JOIN_KINDS, JOIN_TYPES, UNITS, WINDOW_FIELDS, WINDOW_TYPES};
-use crate::file::sink::{CONCURRENCY_MAX, HTTP_FIELDS, REPLY_FIELDS, SINK_FIELDS};
+use crate::file::sink::{
+    CONCURRENCY_MAX, FILES_FIELDS, HTTP_FIELDS, POSTGRES_FIELDS, REPLY_FIELDS, SINK_FIELDS, UPSERT_COLUMNS_MAX,
+};
 use crate::file::step::{
     AGGREGATE_FIELDS, DEDUPE_FIELDS, EXPLODE_FIELDS, JOIN_FIELDS, KINDS, LOOKUP_FIELDS, ROUTE_FIELDS, SCRIPT_FIELDS,
     SORT_FIELDS, TABLE_FIELDS, WASM_FIELDS,
@@ -37,6 +39,8 @@ fn the_schema_describes_the_fields_that_the_parser_knows() {
         ("/definitions/webhook", WEBHOOK_FIELDS),
         ("/definitions/sink", SINK_FIELDS),
         ("/definitions/http", HTTP_FIELDS),
+        ("/definitions/postgres", POSTGRES_FIELDS),
+        ("/definitions/files", FILES_FIELDS),
         ("/definitions/reply", REPLY_FIELDS),
         ("/definitions/step", KINDS),
         ("/definitions/filter", FILTER_FIELDS),
@@ -78,6 +82,10 @@ fn the_schema_has_the_choices_and_the_limits_of_the_parser() {
         (
             "/definitions/http/properties/concurrency/maximum",
             Value::from(CONCURRENCY_MAX),
+        ),
+        (
+            "/definitions/postgres/properties/upsert/maxItems",
+            Value::from(UPSERT_COLUMNS_MAX),
         ),
         ("/properties/topics/maxProperties", Value::from(TOPICS_MAX)),
         ("/properties/pipelines/maxProperties", Value::from(PIPELINES_MAX)),

@@ -8,24 +8,23 @@ use client::log_bounds::{bounds, partitions_of};
 use client::{CallContext, FetchLimits, Isolation, Start};
 use deployment::records::From;
 use deployment::running::{Deployed, DeploymentError};
-use deployment::sink::{COMMIT_KEY, HttpSink};
+use deployment::sink::COMMIT_KEY;
 use deployment::{Deployment, ProcessorName};
 use model::TopicName;
-use pipeline::duration::shown;
 use pipeline::file::Sink;
 use security::{Operation, Resource};
 
 use super::candidate::Candidate;
 use super::file_plan::TopicChange;
 use super::plan::{PlanAction, Planner};
+use super::sink_target::settings;
 use super::topic_plan::{Shape, internal};
 use crate::changes::deploying::check_count;
 use crate::changes::releases::{Unsupported, refuse_if_outdated};
 use crate::changes::topics::{MESSAGE_BYTES_KEY, changelog_configs, check_not_changelog, find_topic, output_configs};
-use crate::connections::Outside;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
-use crate::{check, owner, topic_limits};
+use crate::{check, owner};
 
 /// A changelog holds only its last commits, and compaction leaves the newest segment alone.
 const CHANGELOG_SEGMENT_BYTES: usize = 16 << 20;
@@ -91,6 +90,7 @@ impl Planner<'_> {
             }
         }
 
+        self.check_target(sink, &mut change.plan).await?;
         self.plan_sink_topics(&mut change, &input).await?;
         self.processors.retain(|other| other.name != *name);
         self.processors.push(Deployed {
@@ -154,19 +154,6 @@ impl Planner<'_> {
         let name = &sink.name;
         refuse_if_outdated(self.plugins, Unsupported::PipelinePart("sinks".to_owned()))?;
 
-        let connection = &sink.http.connection;
-        let Some(endpoint) = self.plugins.connections.get(connection).and_then(Outside::receiver) else {
-            let detail = format!(
-                "sink {name} needs a connection {connection} with a URL, which this node does not have; define it in \
-                 millstream.connections.file, or start the node with `--connection {connection}=URL`"
-            );
-            return Err(Error::new(Refusal::UnknownConnection, detail));
-        };
-        if let Some(parameter) = endpoint.connection.overridden_by(&sink.http.path) {
-            let reason =
-                format!("sink {name} cannot set `{parameter}`, because the URL of connection {connection} sets it");
-            return Err(Error::field("path", reason));
-        }
         if self.plugins.find(name).is_ok() || self.plugins.find_source(name).is_ok() {
             let detail = format!("a processor or a source already has the name {name}; rename the sink");
             return Err(Error::new(Refusal::NameInUse, detail));
@@ -241,12 +228,8 @@ impl Planner<'_> {
     async fn plan_sink_topics(&mut self, change: &mut SinkChange, input: &Shape) -> Result<(), Error> {
         let SinkChange { plan, deployment } = change;
         for name in deployment.outputs().cloned().chain([plan.name.dead_letter_topic()]) {
-            if self.shape(&name).await?.is_none() {
-                let mut topic = copies_topic(name, Some(input));
-                let checked = topic_limits::fit(&self.plugins.client, &self.plugins.context, &mut topic).await?;
-                self.plan_topic(&topic, checked);
-                plan.create_topics.push(topic);
-            }
+            let topic = copies_topic(name, Some(input));
+            self.plan_if_missing(topic, &mut plan.create_topics).await?;
         }
 
         if plan.action == PlanAction::Create {
@@ -284,12 +267,21 @@ impl SinkChange {
             ..current.clone()
         };
         if let Some(stored) = &mut next.sink {
-            let earlier = settings(&stored.http, current);
-            let settings = settings(&sink.http, deployment).into_iter().zip(earlier);
+            // Each target keeps other facts in its commits.
+            if stored.target.name() != sink.target.name() {
+                let reason = format!(
+                    "sink {name} has the target `{}`; to give it another, run `millstream sink delete {name}` first",
+                    stored.target.name()
+                );
+                return Err(Error::field(sink.target.name(), reason));
+            }
+
+            let earlier = settings(&stored.target, current);
+            let settings = settings(&sink.target, deployment).into_iter().zip(earlier);
             let changed = settings.filter(|(new, old)| new != old);
             plan.changes =
                 Vec::from_iter(changed.map(|((key, new), (_, old))| format!("`{key}` changes from {old} to {new}")));
-            stored.http = sink.http.clone();
+            stored.target = sink.target.clone();
         }
 
         // The same user at another address is no reason to restart a task.
@@ -309,28 +301,6 @@ impl SinkChange {
         *deployment = next;
         Ok(())
     }
-}
-
-/// Each field of `http`, as a plan shows it.
-fn settings(http: &HttpSink, deployment: &Deployment) -> [(&'static str, String); 8] {
-    let duration = |millis: u64| shown(millis.cast_signed());
-    let or_none = |text: String| if text.is_empty() { "none".to_owned() } else { text };
-    let parameters = Vec::from_iter(http.parameters.iter().map(|(name, value)| format!("{name}: {value}")));
-    let reply = http
-        .reply_as
-        .as_ref()
-        .map(|field| format!("{field} in {}", deployment.output));
-
-    [
-        ("connection", http.connection.clone()),
-        ("method", http.method.name().to_owned()),
-        ("path", or_none(http.path.clone())),
-        ("parameters", or_none(parameters.join(", "))),
-        ("concurrency", http.concurrency.to_string()),
-        ("timeout", duration(http.timeout_ms)),
-        ("give_up_after", duration(http.give_up_after_ms)),
-        ("reply", or_none(reply.unwrap_or_default())),
-    ]
 }
 
 /// A topic for copies of the input's records, which keep their timestamps.

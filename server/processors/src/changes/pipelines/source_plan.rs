@@ -55,13 +55,14 @@ impl Planner<'_> {
         };
 
         let to = &source.stored.to;
-        self.plan_if_missing(NewTopic::named(to.clone()), &mut plan).await?;
+        self.plan_if_missing(NewTopic::named(to.clone()), &mut plan.create_topics)
+            .await?;
         let shape = self.shape(to).await?;
         if let Some(shape) = &shape {
             self.check_takes_webhooks(source, shape)?;
         }
         let letters = copies_topic(plan.name.dead_letter_topic(), shape.as_ref());
-        self.plan_if_missing(letters, &mut plan).await?;
+        self.plan_if_missing(letters, &mut plan.create_topics).await?;
 
         if let Ok(current) = self.plugins.find_source(&source.name) {
             plan.succeed(&current.source);
@@ -142,11 +143,15 @@ impl Planner<'_> {
         Ok(())
     }
 
-    async fn plan_if_missing(&mut self, mut topic: NewTopic, plan: &mut SourcePlan) -> Result<(), Error> {
+    pub(super) async fn plan_if_missing(
+        &mut self,
+        mut topic: NewTopic,
+        planned: &mut Vec<NewTopic>,
+    ) -> Result<(), Error> {
         if self.shape(&topic.name).await?.is_none() {
             let checked = topic_limits::fit(&self.plugins.client, &self.plugins.context, &mut topic).await?;
             self.plan_topic(&topic, checked);
-            plan.create_topics.push(topic);
+            planned.push(topic);
         }
         Ok(())
     }

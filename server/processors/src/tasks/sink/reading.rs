@@ -1,14 +1,14 @@
-//! Fetches the committed records of a sink's input, and turns each into its message.
+//! Fetches the committed records of a sink's input, and decodes them with the serdes and schemas of its topic.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::{BatchProducers, FetchLimits, Fetched, Isolation, Start};
-use connector::{Ending, Mapping, Message, Readable, message_id};
+use connector::Readable;
 use deployment::dead_letter::RedriveTarget;
 use deployment::typed_keys::to_plain;
-use model::record_batch::{Record, RecordHeader};
+use model::record_batch::Record;
 use model::{LeaderEpoch, Offset};
 use plugin::schemas::{DECODED_BYTES_MAX, Decode, Decoder};
 use schemas::Part;
@@ -21,24 +21,41 @@ use super::restore::again;
 use crate::schema_use::TopicSchemas;
 
 const FETCH_WAIT: Duration = Duration::from_secs(5);
-const FETCH_BYTES_MAX: usize = 256 << 10;
-const FETCH_RECORDS_MAX: usize = 2_000;
-/// What a record takes beside its bytes, while a task holds it.
-const RECORD_OVERHEAD_BYTES: usize = 512;
+/// What a fetch takes in memory for each of its records, beside the bytes.
+const RECORD_OVERHEAD_BYTES: usize = 256;
 
-/// A record on its way. It has copies of its bytes, because a part of a fetch would hold on to all of it.
-pub(super) struct Item {
-    pub(super) stored: Record,
-    /// `Err` if it needs no request.
-    pub(super) message: Result<Arc<Message>, Ending>,
-    /// The key for its result. After a key serde, it is [typed](deployment::typed_keys).
-    pub(super) key: Option<Bytes>,
-    pub(super) has_typed_key: bool,
+/// Where to read, and how much.
+#[derive(Clone, Copy)]
+pub(super) struct Fetch {
+    pub(super) position: Offset,
+    /// The latest leader epoch before the position.
+    pub(super) epoch: Option<LeaderEpoch>,
+    pub(super) records_max: usize,
+    pub(super) bytes_max: usize,
 }
 
-pub(super) enum Read {
-    Items {
-        items: Vec<Item>,
+/// A record of the input. Its bytes are parts of its fetch, and hold on to all of that.
+pub(super) struct Input {
+    pub(super) stored: Record,
+    pub(super) epoch: Option<LeaderEpoch>,
+    /// After a key serde, it is [typed](deployment::typed_keys).
+    pub(super) key: Option<Bytes>,
+    pub(super) has_typed_key: bool,
+    /// `Err` has the reason for its dead letter.
+    pub(super) content: Result<Content, String>,
+}
+
+/// A key and a value after the serdes of their topic. A value with a schema is JSON.
+pub(super) struct Content {
+    pub(super) key: Option<Bytes>,
+    /// Set if the key has a schema.
+    pub(super) key_json: Option<Bytes>,
+    pub(super) value: Option<Bytes>,
+}
+
+pub(super) enum Read<T> {
+    Records {
+        prepared: T,
         next: Offset,
         epoch: Option<LeaderEpoch>,
     },
@@ -54,34 +71,33 @@ struct Decoded {
     misfit: Option<String>,
 }
 
-/// Makes the items of one fetch.
-struct Preparation {
-    subject: Arc<Subject>,
-    mapping: Arc<Mapping>,
+/// Applies the schemas to one fetch.
+struct Decoding {
+    skipped_offset: Option<i64>,
     schemas: TopicSchemas,
     batches: BatchProducers,
     has_typed_keys: bool,
 }
 
-impl Item {
-    pub(super) fn size_bytes(&self) -> usize {
-        let decoded_bytes = self.message.as_ref().map_or(0, |message| {
-            let is_shared = message.value.as_ref().map(|value| value.as_ptr())
-                == self.stored.value.as_ref().map(|value| value.as_ptr());
-            message.path.len() + message.value.as_ref().filter(|_| !is_shared).map_or(0, Bytes::len)
-        });
-        RECORD_OVERHEAD_BYTES + self.stored.size_bytes() + decoded_bytes
+impl Content {
+    pub(super) fn readable(&self) -> Readable<'_> {
+        Readable {
+            key: self.key.as_deref(),
+            key_json: self.key_json.as_deref(),
+            value: self.value.as_deref(),
+        }
     }
 }
 
 impl Subject {
-    pub(super) async fn read(
+    /// Waits a few seconds for records. `prepare` runs on the pool, unless there are none.
+    pub(super) async fn read<T: Send + 'static>(
         self: Arc<Self>,
-        mapping: Arc<Mapping>,
-        position: Offset,
-        epoch: Option<LeaderEpoch>,
-    ) -> Result<Read, Halt> {
-        let mut fetched = match self.fetch(position, epoch).await {
+        fetch: Fetch,
+        prepare: impl FnOnce(Vec<Input>) -> T + Send + 'static,
+    ) -> Result<Read<T>, Halt> {
+        let position = fetch.position;
+        let mut fetched = match self.fetch(fetch).await {
             Ok(fetched) => fetched,
             Err(client::Error::OutOfRange {
                 truncated_to: Some(end),
@@ -96,7 +112,11 @@ impl Subject {
                     self.input
                 )));
             }
-            Err(error) => return Err(again(error)),
+            Err(error) => {
+                // The error of a fetch names neither the owner nor the right.
+                self.check_rights()?;
+                return Err(again(error));
+            }
         };
         self.entry.set_end(0, fetched.high_watermark);
 
@@ -107,26 +127,30 @@ impl Subject {
         fetched.records.retain(|record| !target.ignores(record));
         let epoch = fetched.epoch;
         if fetched.records.is_empty() {
-            let items = Vec::new();
+            let prepared = prepare(Vec::new());
             let next = fetched.next;
-            return Ok(Read::Items { items, next, epoch });
+            return Ok(Read::Records { prepared, next, epoch });
         }
 
         let (records, has_typed_keys) = self.apply_serdes(&mut fetched).await?;
-        let preparation = Preparation {
-            subject: self.clone(),
-            mapping,
+        let decoding = Decoding {
+            skipped_offset: self.skipped_offset(),
             schemas: self.learn_schemas(&records).await?,
             batches: fetched.producers,
             has_typed_keys,
         };
-        let (items, left_out) = self.parts.on_pool(move || preparation.items(records)).await?;
+        let preparing = self.parts.on_pool(move || {
+            let (inputs, left_out) = decoding.inputs(records);
+            (prepare(inputs), left_out)
+        });
+
+        let (prepared, left_out) = preparing.await?;
         let next = left_out.unwrap_or(fetched.next);
-        Ok(Read::Items { items, next, epoch })
+        Ok(Read::Records { prepared, next, epoch })
     }
 
     /// The records count for the owner's quota, as those of a processor do.
-    async fn fetch(&self, position: Offset, epoch: Option<LeaderEpoch>) -> Result<Fetched, client::Error> {
+    async fn fetch(&self, fetch: Fetch) -> Result<Fetched, client::Error> {
         const KIND: QuotaKind = QuotaKind::FetchedBytes;
         let client = &self.parts.client;
         let client_id = format!("sink:{}", self.name);
@@ -143,15 +167,20 @@ impl Subject {
         }
 
         let limits = FetchLimits {
-            records_max: FETCH_RECORDS_MAX,
-            bytes_max: FETCH_BYTES_MAX,
+            records_max: fetch.records_max,
+            bytes_max: fetch.bytes_max,
             wait: FETCH_WAIT,
             isolation: Isolation::ReadCommitted,
             wants_arrivals: false,
             wants_producers: true,
         };
         let fetched = client
-            .fetch_step(&self.owner, &self.input, Start::Resume(position, epoch), &limits)
+            .fetch_step(
+                &self.owner,
+                &self.input,
+                Start::Resume(fetch.position, fetch.epoch),
+                &limits,
+            )
             .await?;
         if let Some(budget) = budget {
             budget.charge(fetched.records.iter().map(Record::size_bytes).sum());
@@ -165,7 +194,6 @@ impl Subject {
         let serdes = coders.serdes(&self.input.topic);
         let has_typed_keys = serdes.key.is_some();
 
-        fetched.records = fetched.records.iter().map(copied).collect();
         let stored = fetched.records.clone();
         let mut misfits = coders
             .decode_fetched(&serdes, fetched, has_typed_keys)
@@ -227,95 +255,53 @@ impl Decoded {
     }
 }
 
-impl Preparation {
+impl Decoding {
     /// Ends early if the decoded records get too large, and then also returns the offset of the next one.
-    fn items(&self, records: Vec<Decoded>) -> (Vec<Item>, Option<Offset>) {
+    fn inputs(&self, records: Vec<Decoded>) -> (Vec<Input>, Option<Offset>) {
         let key_schemas = self.schemas.keys();
         let mut decode_key = key_schemas.begin(None);
         let mut decode_value = self.schemas.begin(None);
-        let mut items = Vec::with_capacity(records.len());
+        let mut inputs = Vec::with_capacity(records.len());
         let mut size_bytes = 0;
 
         for record in records {
+            let offset = record.stored.offset;
             if size_bytes >= DECODED_BYTES_MAX {
-                return (items, Some(record.stored.offset));
+                return (inputs, Some(offset));
             }
 
-            let item = Item {
-                message: self
-                    .message(&record, &mut *decode_key, &mut *decode_value)
-                    .map(Arc::new),
+            let content = self.content(&record, &mut *decode_key, &mut *decode_value);
+            let parts = content.iter().flat_map(|content| [&content.key_json, &content.value]);
+            size_bytes += RECORD_OVERHEAD_BYTES + parts.flatten().map(Bytes::len).sum::<usize>();
+            inputs.push(Input {
                 stored: record.stored,
+                epoch: self.batches.leader_epoch_at(offset),
                 key: record.key,
                 has_typed_key: self.has_typed_keys,
-            };
-            size_bytes += item.size_bytes();
-            items.push(item);
+                content,
+            });
         }
-        (items, None)
+        (inputs, None)
     }
 
-    fn message(
+    fn content(
         &self,
         record: &Decoded,
         decode_key: &mut Decode<'_>,
         decode_value: &mut Decode<'_>,
-    ) -> Result<Message, Ending> {
-        let Subject {
-            sink, input, input_id, ..
-        } = &*self.subject;
-        let Record { offset, timestamp, .. } = record.stored;
-        if self.subject.skipped_offset() == Some(offset.get()) {
-            return Err(Ending::Rejected("an operator has skipped the record".to_owned()));
+    ) -> Result<Content, String> {
+        if self.skipped_offset == Some(record.stored.offset.get()) {
+            return Err("an operator has skipped the record".to_owned());
         }
         if let Some(misfit) = &record.misfit {
-            return Err(Ending::Rejected(misfit.clone()));
-        }
-        // A tombstone has no field for a reply, so it passes on as it is.
-        if sink.http.reply_as.is_some() && record.value.is_none() {
-            return Err(Ending::Delivered(None));
+            return Err(misfit.clone());
         }
 
-        let key = record
-            .key
-            .clone()
-            .map(|key| if self.has_typed_keys { to_plain(key) } else { key });
-        let key_json = record.json(Part::Key, decode_key).map_err(Ending::Rejected)?;
-        let value = record
-            .json(Part::Value, decode_value)
-            .map_err(Ending::Rejected)?
-            .or_else(|| record.value.clone());
-        let readable = Readable {
-            key: key.as_deref(),
-            key_json: key_json.as_deref(),
-            value: value.as_deref(),
-        };
-        let path = self.mapping.path(input, &record.stored, &readable);
-
-        Ok(Message {
-            id: message_id(*input_id, input, self.batches.leader_epoch_at(offset), offset),
-            method: sink.http.method,
-            path: path.map_err(|error| Ending::Rejected(error.to_string()))?,
-            source: input.clone(),
-            offset,
-            timestamp,
-            key: key_json.or(key),
-            value,
+        let key = record.key.clone();
+        Ok(Content {
+            key: if self.has_typed_keys { key.map(to_plain) } else { key },
+            key_json: record.json(Part::Key, decode_key)?,
+            value: record.json(Part::Value, decode_value)?.or_else(|| record.value.clone()),
         })
-    }
-}
-
-fn copied(record: &Record) -> Record {
-    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-    let headers = record.headers.iter().map(|header| RecordHeader {
-        key: Bytes::copy_from_slice(&header.key),
-        value: copy(&header.value),
-    });
-
-    Record {
-        key: copy(&record.key),
-        value: copy(&record.value),
-        headers: headers.collect(),
-        ..*record
     }
 }

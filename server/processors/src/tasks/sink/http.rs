@@ -1,4 +1,12 @@
-//! The loop of a running sink task. It moves records from the reader into the window, and answers back into it.
+//! The loop of an HTTP sink's task. It moves records from the reader into the window, and answers back into it.
+//!
+//! ```text
+//! reading ──► connector::Window ──► requests, each a tokio task ──► answers ──► commit
+//! ```
+//! After a crash, the requests since the last commit are sent again. No request, however slow, delays a commit.
+
+mod item;
+mod replies;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -6,37 +14,39 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::clock::{monotonic, now};
-use connector::{Answer, Limits, Mapping, Ticket, Verdict, Window};
-use deployment::running::TaskPhase;
+use connector::{Answer, Body, Limits, Mapping, Ticket, Verdict, Window};
+use deployment::sink::HttpSink;
 use memory::{Charge, Purpose};
 use model::{LeaderEpoch, Monotonic, Offset};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use self::item::Item;
 use super::super::halt::Halt;
-use super::attempts::Attempts;
-use super::reading::{Item, Read};
-use super::restore::{GONE, again};
-use super::{SinkTask, Subject};
-use crate::connections::{Endpoint, Outside};
+use super::progress::{Progress, Waiting, attempt};
+use super::reading::{Fetch, Input, Read};
+use super::restore::GONE;
+use super::{DRAIN_WAIT_MAX, SinkTask, Subject};
+use crate::connections::Outside;
 
+const FETCH_BYTES_MAX: usize = 256 << 10;
+const FETCH_RECORDS_MAX: usize = 2_000;
 const RECORDS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 16 << 20;
 /// A task may hold this much however short memory is.
 const BYTES_MIN: usize = 1 << 20;
 /// How often a busy task commits, shows its status and checks its owner's rights.
 const TICK: Duration = Duration::from_millis(250);
-/// A pause or a stop waits this long for the requests in flight. The others are sent again later.
-const DRAIN_WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct Delivery<'a> {
     task: &'a mut SinkTask,
     subject: Arc<Subject>,
+    http: Arc<HttpSink>,
     mapping: Arc<Mapping>,
     window: Window<Item>,
     memory: Charge,
     /// At most one.
-    reading: JoinSet<Result<Read, Halt>>,
+    reading: JoinSet<Result<Read<Vec<Item>>, Halt>>,
     /// What the window has had no room for, and where that read has ended.
     unadmitted: VecDeque<Item>,
     read_end: Offset,
@@ -44,18 +54,16 @@ pub(super) struct Delivery<'a> {
     /// Offsets that were deleted unread. The task first delivers what it holds.
     deleted: Option<Range<Offset>>,
     requests: JoinSet<(Ticket, Duration, Answer)>,
-    attempts: Attempts,
+    progress: Progress,
     is_gone: bool,
-    /// The cause in the phase that the status shows.
-    shown_failure: Option<String>,
     /// `None` while nothing has happened since the last tick.
     tick_at: Option<Monotonic>,
 }
 
 impl<'a> Delivery<'a> {
-    pub(super) fn new(task: &'a mut SinkTask) -> Result<Self, Halt> {
+    pub(super) fn new(task: &'a mut SinkTask, http: &HttpSink) -> Result<Self, Halt> {
         let subject = task.subject.clone();
-        let http = &subject.sink.http;
+        subject.connection(Outside::receiver)?;
         let mapping = Mapping::new(http).map_err(|error| Halt::Stop(error.to_string()))?;
 
         let memory = Purpose::Caches.account().charge(0);
@@ -69,6 +77,7 @@ impl<'a> Delivery<'a> {
         let seed = now().millis().cast_unsigned() ^ (u64::from(subject.input.partition.get().cast_unsigned()) << 32);
 
         Ok(Delivery {
+            http: Arc::new(http.clone()),
             mapping: Arc::new(mapping),
             window: Window::new(limits, task.committed.position.clone(), seed),
             memory,
@@ -78,9 +87,8 @@ impl<'a> Delivery<'a> {
             input_epoch: task.committed.input_epoch.and_then(LeaderEpoch::from_wire),
             deleted: None,
             requests: JoinSet::new(),
-            attempts: Attempts::default(),
+            progress: Progress::begin(&subject),
             is_gone: false,
-            shown_failure: None,
             tick_at: None,
             subject,
             task,
@@ -89,41 +97,8 @@ impl<'a> Delivery<'a> {
 
     /// Returns when the task is paused or stopped.
     pub(super) async fn run(mut self) -> Result<(), Halt> {
-        self.check_start().await?;
-        self.subject.entry.set_phase(TaskPhase::Running);
         self.show();
 
-        let delivered = self.deliver().await;
-        self.attempts.hide_waiting(&self.subject.entry);
-        delivered
-    }
-
-    /// No request is sent whose outcome could not be written.
-    async fn check_start(&self) -> Result<(), Halt> {
-        let Subject {
-            parts,
-            name,
-            deployment,
-            ..
-        } = &*self.subject;
-        self.subject.check_rights()?;
-        self.subject.endpoint()?;
-
-        for topic in deployment.outputs().cloned().chain([name.dead_letter_topic()]) {
-            if parts.placement.layout().topic(topic.as_str()).is_none() {
-                let found = parts.client.describe_topic(&parts.context, &topic).await;
-                found.map_err(|error| match error.code() {
-                    model::ErrorCode::UnknownTopicOrPartition => {
-                        Halt::Again(format!("topic {topic} does not exist; apply the sink again"))
-                    }
-                    _ => again(error),
-                })?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn deliver(&mut self) -> Result<(), Halt> {
         // After a failed commit the window is ahead of the changelog, so only the other ends lead to a last commit.
         let outcome = loop {
             if let Some(outcome) = self.end() {
@@ -146,7 +121,7 @@ impl<'a> Delivery<'a> {
         }
         self.requests.abort_all();
         self.commit().await?;
-        self.attempts.show(&self.subject, &self.window);
+        self.show();
         outcome
     }
 
@@ -158,14 +133,8 @@ impl<'a> Delivery<'a> {
             return Some(Err(Halt::Stop(GONE.to_owned())));
         }
 
-        let Range { start, end } = self.deleted.as_ref().filter(|_| self.window.is_empty())?;
-        let Subject { name, input, .. } = &*self.subject;
-        Some(Err(Halt::Stop(format!(
-            "the offsets {start} to {} of {input} were deleted before their delivery; to go on without them, run `millstream sink skip \
-             {name} --partition {}`",
-            end.get() - 1,
-            input.partition
-        ))))
+        let deleted = self.deleted.as_ref().filter(|_| self.window.is_empty())?;
+        Some(Err(self.subject.deleted_unread(deleted)))
     }
 
     /// Does what is possible now, and waits for the next event.
@@ -182,7 +151,7 @@ impl<'a> Delivery<'a> {
                     self.settle(answered?);
                 }
             }
-            Some(read) = self.reading.join_next() => self.take(read?)?,
+            Some(read) = self.reading.join_next() => self.take(read??),
             () = sleep(wait.unwrap_or_default()), if wait.is_some() => {}
             // The caller looks at the command.
             _ = self.task.commands.changed() => {}
@@ -205,12 +174,25 @@ impl<'a> Delivery<'a> {
 
         if self.unadmitted.is_empty() && self.reading.is_empty() && self.deleted.is_none() {
             self.window.skip_to(self.read_end);
-            let reading =
-                self.subject
-                    .clone()
-                    .read(self.mapping.clone(), self.window.fetch_position(), self.input_epoch);
-            self.reading.spawn(reading);
+            self.read_on();
         }
+    }
+
+    fn read_on(&mut self) {
+        let fetch = Fetch {
+            position: self.window.fetch_position(),
+            epoch: self.input_epoch,
+            records_max: FETCH_RECORDS_MAX,
+            bytes_max: FETCH_BYTES_MAX,
+        };
+        let subject = self.subject.clone();
+        let http = self.http.clone();
+        let mapping = self.mapping.clone();
+
+        let prepare = move |inputs: Vec<Input>| {
+            Vec::from_iter(inputs.iter().map(|input| Item::new(input, &subject, &http, &mapping)))
+        };
+        self.reading.spawn(self.subject.clone().read(fetch, prepare));
     }
 
     fn send(&mut self) -> Result<(), Halt> {
@@ -219,10 +201,8 @@ impl<'a> Delivery<'a> {
             return Ok(());
         }
 
-        // A record can wait for days, and a right or a connection can go meanwhile.
-        self.subject.check_rights()?;
-        let endpoint = self.subject.endpoint()?;
-        let timeout = Duration::from_millis(self.subject.sink.http.timeout_ms);
+        let endpoint = self.subject.connection(Outside::receiver)?;
+        let timeout = Duration::from_millis(self.http.timeout_ms);
 
         while let Some((ticket, item)) = self.window.next_request(now) {
             let message = item.message.clone().expect("a record without a message is finished");
@@ -237,22 +217,34 @@ impl<'a> Delivery<'a> {
     }
 
     fn settle(&mut self, (ticket, duration, answer): (Ticket, Duration, Answer)) {
-        let verdict = answer.verdict(self.subject.sink.http.reply_as.is_some(), now());
-        self.attempts.note(ticket.offset, duration, answer, &verdict);
+        let verdict = answer.verdict(self.http.reply_as.is_some(), now());
+        let body = match &answer {
+            Answer::Response {
+                body: Body::Whole(bytes),
+                ..
+            } => &bytes[..],
+            _ => &[],
+        };
+        let mut attempt = attempt(ticket.offset, duration, matches!(verdict, Verdict::Delivered(_)), body);
+        match answer {
+            Answer::Response { status, .. } => attempt.status = Some(status),
+            Answer::NoConnection(cause) | Answer::NoResponse(cause) => attempt.error = Some(cause),
+        }
+
+        let failure = match &verdict {
+            Verdict::ReceiverDown { cause, .. } | Verdict::Failed(cause) => Some(cause.as_str()),
+            _ => None,
+        };
+        self.progress.note(attempt, failure);
         self.is_gone |= verdict == Verdict::Gone;
         self.window.settle(ticket, verdict, monotonic());
     }
 
-    fn take(&mut self, read: Result<Read, Halt>) -> Result<(), Halt> {
-        // The error of a fetch names neither the owner nor the right.
-        if read.is_err() {
-            self.subject.check_rights()?;
-        }
-
+    fn take(&mut self, read: Read<Vec<Item>>) {
         let position = self.window.fetch_position();
-        match read? {
-            Read::Items { items, next, epoch } => {
-                self.unadmitted = items.into();
+        match read {
+            Read::Records { prepared, next, epoch } => {
+                self.unadmitted = prepared.into();
                 self.read_end = next;
                 self.input_epoch = epoch;
             }
@@ -267,7 +259,6 @@ impl<'a> Delivery<'a> {
             }
             Read::Deleted(log_start) => self.deleted = Some(position..log_start),
         }
-        Ok(())
     }
 
     async fn commit(&mut self) -> Result<(), Halt> {
@@ -282,52 +273,29 @@ impl<'a> Delivery<'a> {
         commit.position = self.window.position();
         commit.input_epoch = self.input_epoch.map(LeaderEpoch::get);
         commit.gone_in_version = self.is_gone.then_some(self.subject.deployment.version);
-        self.task.commit(commit, released, &self.mapping).await
+
+        let count = released.delivered + released.records.len() as u64;
+        let mut rejected = Vec::new();
+        if !released.records.is_empty() {
+            let producer = self.task.producer();
+            rejected = self
+                .subject
+                .write_results(&producer, released.records, &self.mapping)
+                .await?;
+        }
+        self.task.commit(commit, count - rejected.len() as u64, rejected).await
     }
 
     fn show(&mut self) {
         let unadmitted_bytes: usize = self.unadmitted.iter().map(Item::size_bytes).sum();
         self.memory.set(self.window.size_bytes() + unadmitted_bytes);
 
-        let failure = self.attempts.show(&self.subject, &self.window);
-        if failure != self.shown_failure {
-            let phase = failure
-                .clone()
-                .map_or(TaskPhase::Running, |reason| TaskPhase::BackingOff { reason });
-            self.subject.entry.set_phase(phase);
-            self.subject.log_failure(failure.as_deref());
-            self.shown_failure = failure;
-        }
-    }
-}
-
-impl Subject {
-    fn check_rights(&self) -> Result<(), Halt> {
-        self.parts.check_rights(&self.owner, &self.name, &self.deployment)
-    }
-
-    fn endpoint(&self) -> Result<Arc<Endpoint>, Halt> {
-        let name = &self.sink.http.connection;
-        let missing = || {
-            Halt::Again(format!(
-                "node {} has no connection {name} with a URL",
-                self.parts.placement.node()
-            ))
+        let waiting = Waiting {
+            count: self.window.len(),
+            failing: self.window.failing(),
+            concurrency: self.window.concurrency(),
+            since: self.window.waiting_since(),
         };
-        self.parts
-            .connections
-            .get(name)
-            .and_then(Outside::receiver)
-            .ok_or_else(missing)
-    }
-
-    fn log_failure(&self, failure: Option<&str>) {
-        let partition = self.input.partition;
-        match failure {
-            Some(reason) => {
-                tracing::warn!(sink = %self.name, %partition, reason, "requests fail; retrying after a backoff")
-            }
-            None => tracing::info!(sink = %self.name, %partition, "requests succeed again"),
-        }
+        self.progress.show(&self.subject, &waiting);
     }
 }
