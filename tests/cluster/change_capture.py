@@ -8,9 +8,10 @@ from collections.abc import Callable
 
 from tests.cluster.pipeline_results import on_nodes
 from tests.cluster.steps.admin import Admin
-from tests.cluster.steps.debezium import Postgres, connect_worker, postgres
+from tests.cluster.steps.debezium import connect_worker
 from tests.cluster.steps.pipeline_cases import Expected
 from tests.cluster.steps.pipelines import RESULT_SECONDS_MAX, Pipelines, total
+from tests.cluster.steps.postgres import Postgres, postgres
 from tests.cluster.steps.scenario import contains, equal, extended_scenario
 from tests.harness.cluster import Cluster, until
 from tests.harness.manual import Page

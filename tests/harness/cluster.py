@@ -86,6 +86,7 @@ class Node(HttpApi):
             "log.dirs": self.log_directory,
             "millstream.http.listeners": self.http,
         }
+        self.arguments: list[str] = []
         self.process, self.is_frozen, self._log_start = None, False, 0
         directory.mkdir()
         self.log_file.touch()
@@ -98,7 +99,7 @@ class Node(HttpApi):
         return self.process is not None and not self.is_frozen
 
     def command(self):
-        return [server.binary(), "serve", "--config", self.config_file]
+        return [server.binary(), "serve", "--config", self.config_file, *self.arguments]
 
     def write_config(self):
         lines = [f"{key}={value}\n" for key, value in self.settings.items() if value is not None]

@@ -186,7 +186,7 @@ pub struct Connection {
     pub origin: Option<String>,
     /// The names of its headers.
     pub headers: Vec<String>,
-    /// How many keys sign or verify its requests.
+    /// How many keys sign or verify its requests, or 1 for a password.
     pub secrets: usize,
 }
 

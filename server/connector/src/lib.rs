@@ -6,12 +6,15 @@
 //! ```
 //! A [`Connection`] is all that a sink can reach. No path leaves its URL, and no answer shows its secrets.
 //!
+//! [`postgres`] has the statements that write records to a table.
+//!
 //! For a source, a [`Sender`] verifies each request, and a [`Webhook`] is the record that it becomes.
 
 mod answer;
 mod connection;
 mod mapping;
 mod path;
+pub mod postgres;
 mod request;
 mod retention;
 mod secrets;

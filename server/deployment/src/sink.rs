@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::dead_letter::Offsets;
-use crate::records::Deployment;
+use crate::records::{Deployment, ProcessorName};
 
 /// The key of every record in a sink's changelog.
 pub const COMMIT_KEY: &[u8] = b"sink";
@@ -99,6 +99,19 @@ pub struct SinkCommit {
     /// The version of the sink to which the receiver has answered 410.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gone_in_version: Option<u64>,
+    /// When the task first ran. It tells this sink from an earlier one with its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_ms: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_database: Option<DatabasePosition>,
+}
+
+/// The offset that a task has last seen in the table `millstream_offsets`. A database that has a lower one has lost rows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatabasePosition {
+    pub connection: String,
+    pub table: String,
+    pub next: i64,
 }
 
 /// Every offset below `next` is finished, apart from those in `unfinished`.
@@ -173,6 +186,12 @@ pub struct Attempt {
 #[must_use]
 pub fn stand_in_topic(connection: &str) -> String {
     format!("__connection.{connection}")
+}
+
+/// For a sink that cannot redrive. It keeps the order, so each row ends with its latest record.
+#[must_use]
+pub fn way_to_resend(sink: &ProcessorName) -> String {
+    format!("run `millstream sink delete {sink}`, and apply it with `start: earliest` to write all records again")
 }
 
 impl Target {
@@ -265,6 +284,28 @@ impl SinkPosition {
             .is_sorted()
     }
 
+    pub fn finish(&mut self, offset: i64) {
+        let ranges = std::mem::take(&mut self.unfinished);
+        let unread = (self.next, self.next.max(offset));
+
+        for (start, end) in ranges.into_iter().chain([unread]) {
+            for (start, end) in [(start, end.min(offset)), (start.max(offset + 1), end)] {
+                if start < end {
+                    self.add_unfinished(start, end);
+                }
+            }
+        }
+        self.next = self.next.max(offset + 1);
+    }
+
+    pub fn finish_below(&mut self, offset: i64) {
+        self.next = self.next.max(offset);
+        self.unfinished.retain(|(_, end)| *end > offset);
+        if let Some((start, _)) = self.unfinished.first_mut() {
+            *start = offset.max(*start);
+        }
+    }
+
     /// Call it in ascending order.
     pub fn add_unfinished(&mut self, start: i64, end: i64) {
         match self.unfinished.last_mut() {
@@ -287,6 +328,13 @@ impl Deployment {
         self.sink.as_ref().is_none_or(has_reply)
     }
 
+    /// Whether it is a sink in whose table a record replaces the earlier ones of its row.
+    #[must_use]
+    pub fn upserts(&self) -> bool {
+        let target = self.sink.as_ref().map(|sink| &sink.target);
+        matches!(target, Some(Target::Postgres(postgres)) if !postgres.upsert.is_empty())
+    }
+
     /// What users call it.
     #[must_use]
     pub fn noun(&self) -> &'static str {
@@ -298,6 +346,20 @@ impl Deployment {
 mod tests {
     use super::*;
     use crate::records::{decode_value, encode_value};
+
+    #[test]
+    fn offsets_can_finish_in_any_order() {
+        let mut position = SinkPosition::default();
+        for offset in [7, 4, 0, 5, 4, 1] {
+            position.finish(offset);
+        }
+        assert_eq!((position.next, &position.unfinished[..]), (8, &[(2, 4), (6, 7)][..]));
+
+        position.finish_below(3);
+        assert_eq!(position.unfinished, [(3, 4), (6, 7)]);
+        position.finish_below(9);
+        assert_eq!((position.next, position.unfinished.len()), (9, 0));
+    }
 
     #[test]
     fn a_sink_keeps_its_stored_form() {

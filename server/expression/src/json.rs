@@ -157,6 +157,22 @@ impl<'a> Json<'a> {
     }
 }
 
+/// Calls `visit` with the name of each field of an object, and its value as it is written. Returns false if the bytes are no JSON object.
+///
+/// # Errors
+/// The first of `visit`.
+pub fn visit_fields<E>(bytes: &[u8], mut visit: impl FnMut(&str, &[u8]) -> Result<(), E>) -> Result<bool, E> {
+    let index = Index::of(bytes);
+    let Some(object) = index.root(bytes).ok().flatten().filter(|root| root.is_object()) else {
+        return Ok(false);
+    };
+
+    for field in object.children() {
+        visit(&field.name(), field.raw())?;
+    }
+    Ok(true)
+}
+
 /// It does not recurse, so any depth is safe. It leaves UTF-8 unchecked.
 fn scan(bytes: &[u8], tokens: &mut Vec<Token>) -> Option<()> {
     u32::try_from(bytes.len()).ok()?;

@@ -26,6 +26,7 @@ pub use compile::{Scope, nearest};
 pub use error::{CompileError, Error};
 pub use expression::{Computed, Expression};
 pub use filter::{Filter, FilterError, Subject};
+pub use json::visit_fields;
 pub use node::{Uses, ValuePath};
 pub use record::{Header, Payload, Record};
 pub use time::{EventTime, zone};

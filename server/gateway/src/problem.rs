@@ -529,6 +529,7 @@ impl From<processors::Error> for Problem {
                     Refusal::ChangelogMissing => (StatusCode::CONFLICT, "changelog_missing"),
                     Refusal::CompactedInput => (StatusCode::CONFLICT, "compacted_input"),
                     Refusal::ConcurrentChange => (StatusCode::SERVICE_UNAVAILABLE, "concurrent_change"),
+                    Refusal::ConnectionFailed => (StatusCode::BAD_GATEWAY, "connection_failed"),
                     Refusal::InPipeline => (StatusCode::CONFLICT, "in_pipeline"),
                     Refusal::InternalError => (StatusCode::INTERNAL_SERVER_ERROR, "internal_error"),
                     Refusal::IsShadow => (StatusCode::CONFLICT, "is_shadow"),

@@ -33,6 +33,12 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
             headers: endpoint.connection.header_names().map(str::to_owned).collect(),
             secrets: endpoint.connection.signing_key_count(),
         },
+        Outside::Database(database) => Connection {
+            name,
+            origin: Some(database.address.origin()),
+            headers: Vec::new(),
+            secrets: usize::from(database.address.password.is_some()),
+        },
         Outside::Sender(sender) => Connection {
             name,
             origin: None,
@@ -47,7 +53,7 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
 
 /// Check that this node can connect
 ///
-/// It connects and verifies the certificate. It sends no request, so it does not try the credentials.
+/// It connects and verifies the certificate. It logs in to a database, but sends no HTTP request.
 #[utoipa::path(
     post,
     path = "/api/v1/connections/{name}/check",
@@ -73,16 +79,14 @@ pub(crate) async fn check(
             format!("this node has no connection {name} with a URL"),
         )
     };
-    let endpoint = gateway
-        .plugins
-        .connections
-        .get(&name)
-        .and_then(Outside::receiver)
-        .ok_or_else(unknown)?;
-    let origin = endpoint.connection.origin();
 
     let start = Instant::now();
-    if let Err(cause) = endpoint.check().await {
+    let (origin, checked) = match gateway.plugins.connections.get(&name) {
+        Some(Outside::Receiver(endpoint)) => (endpoint.connection.origin(), endpoint.check().await),
+        Some(Outside::Database(database)) => (database.address.origin(), database.check().await),
+        Some(Outside::Sender(_)) | None => return Err(unknown()),
+    };
+    if let Err(cause) = checked {
         return Err(Problem::new(
             StatusCode::BAD_GATEWAY,
             "connection_failed",

@@ -90,6 +90,14 @@ impl Connector {
     /// If the address does not resolve, accepts no connection or fails the TLS handshake.
     pub async fn stream(&self, address: impl ToSocketAddrs, host: &str) -> io::Result<Socket> {
         let stream = TcpStream::connect(address).await?;
+        self.secure(stream, host).await
+    }
+
+    /// For a protocol that asks for TLS on the open connection.
+    ///
+    /// # Errors
+    /// If the TLS handshake fails.
+    pub async fn secure(&self, stream: TcpStream, host: &str) -> io::Result<Socket> {
         stream.set_nodelay(true)?;
         match &self.tls {
             Some(tls) => Box::pin(tls.connect(stream, host)).await,

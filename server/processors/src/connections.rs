@@ -4,6 +4,8 @@
 //! - A socket is opened only to the host of a connection, and no redirect is followed. A node without connections calls nobody.
 //! - No text leaves this module with one of the connection's secrets.
 
+mod database;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
@@ -18,6 +20,9 @@ use hyper::header::{CONTENT_TYPE, RETRY_AFTER};
 use hyper::{Request, Response};
 use model::causes::describe;
 use tokio::time::{Instant, timeout_at};
+
+pub use self::database::Database;
+pub(crate) use self::database::{Failure, Session, TaskRow};
 
 /// For each connection.
 const IDLE_SOCKETS_MAX: usize = 256;
@@ -36,6 +41,7 @@ pub struct Connections {
 #[derive(Clone)]
 pub enum Outside {
     Receiver(Arc<Endpoint>),
+    Database(Arc<Database>),
     Sender(Arc<Sender>),
 }
 
@@ -78,8 +84,12 @@ impl Connections {
 
     /// Call it now and then.
     pub fn close_idle_sockets(&self) {
-        for endpoint in self.all().into_values().filter_map(Outside::receiver) {
-            endpoint.idle().retain(|(since, _)| since.elapsed() < IDLE_TIME_MAX);
+        for outside in self.all().into_values() {
+            match outside {
+                Outside::Receiver(endpoint) => endpoint.idle().retain(|(since, _)| since.elapsed() < IDLE_TIME_MAX),
+                Outside::Database(database) => database.close_idle_sessions(),
+                _ => {}
+            }
         }
     }
 }
@@ -89,7 +99,15 @@ impl Outside {
     pub fn receiver(self) -> Option<Arc<Endpoint>> {
         match self {
             Outside::Receiver(endpoint) => Some(endpoint),
-            Outside::Sender(_) => None,
+            _ => None,
+        }
+    }
+
+    #[must_use]
+    pub fn database(self) -> Option<Arc<Database>> {
+        match self {
+            Outside::Database(database) => Some(database),
+            _ => None,
         }
     }
 }

@@ -41,6 +41,7 @@ pub enum Refusal {
     ChangelogMissing,
     CompactedInput,
     ConcurrentChange,
+    ConnectionFailed,
     InPipeline,
     InternalError,
     IsShadow,

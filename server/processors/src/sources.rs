@@ -183,7 +183,7 @@ impl Plugins {
             Some(Outside::Sender(_)) => Err(format!(
                 "`verify: standard` needs a secret in base64, and {name}.secrets has none"
             )),
-            Some(Outside::Receiver(_)) => Err(format!(
+            Some(_) => Err(format!(
                 "connection {name} has a URL, and a source needs one with only `secrets`"
             )),
             None => Err(format!(

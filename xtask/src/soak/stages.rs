@@ -82,7 +82,7 @@ const LONG: &[Stage] = &[
         "other_clusters",
     ]),
     Stage::new("pipelines", 2 * HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "pipeline_results"]),
-    Stage::new("sinks", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "sinks", "connections"]),
+    Stage::new("sinks", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "sinks", "postgres_sinks", "connections"]),
     Stage::new("tables", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "tables", "table_replays"]),
     Stage::new("nexmark", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "nexmark"]),
     Stage::new("debezium", HOUR, &["tests/cluster/run", "change_capture"]),

@@ -4,7 +4,7 @@ use model::{Fault, FaultCode, Impact, Timestamp};
 
 use super::{LACKS_RIGHT, incomplete, is_denial, rounded_up};
 use crate::running::{ProcessorStatus, TaskPhase, TaskStatus};
-use crate::sink::SinkProgress;
+use crate::sink::{SinkProgress, Target, way_to_resend};
 
 /// A task is blocked if records have waited this long, and none has finished.
 const BLOCKED_MS_MIN: i64 = 60_000;
@@ -105,7 +105,7 @@ impl ProcessorStatus {
 
         let name = &self.deployed.name;
         let partition = task.partition;
-        let cause = sink.failure.as_deref().unwrap_or("its requests have no answer yet");
+        let cause = sink.failure.as_deref().unwrap_or("its receiver has not answered yet");
         let detail = format!(
             "Partition {partition} has finished no record for {}, because {cause}.",
             rounded_up(waited_ms.unsigned_abs())
@@ -163,15 +163,18 @@ impl ProcessorStatus {
         let (task, failure) = tasks.find_map(|(task, sink)| Some((task, sink.failure.as_ref()?)))?;
 
         let detail = format!("Partition {}: {failure}.", task.partition);
-        let remedy = match self.deployed.deployment.outputs().next() {
-            Some(_) => "It continues by itself. The later results of that partition wait.",
-            None => "It continues by itself. Later records with the same key wait.",
+        let target = self.deployed.deployment.sink.as_ref().map(|sink| &sink.target);
+        let remedy = match target {
+            Some(Target::Http(http)) if http.reply_as.is_none() => {
+                "It continues by itself. Later records with the same key wait."
+            }
+            _ => "It continues by itself. The later records of that partition wait.",
         };
         let code = FaultCode::ProcessorRetrying;
         Some(Fault::of_processor(
             code,
             Impact::Delayed,
-            "is repeating requests",
+            "is retrying",
             detail,
             remedy,
         ))
@@ -209,6 +212,12 @@ impl ProcessorStatus {
 
     fn redrive_remedy(&self) -> String {
         let name = &self.deployed.name;
+        if self.deployed.deployment.upserts() {
+            return format!(
+                "Correct the table or the pipeline that feeds it. Then {}.",
+                way_to_resend(name)
+            );
+        }
         format!(
             "Correct the sink or its receiver. `millstream sink redrive {name}` then sends the dead letters again, unless the input is compacted."
         )

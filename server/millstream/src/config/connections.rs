@@ -11,9 +11,10 @@ use clap::Args;
 use client::Connector;
 use config::security::TlsSettings;
 use config::{BrokerSettings, Configs};
-use connector::{Connection, Sender, Setting, TLS_PREFIX};
+use connector::postgres::Address;
+use connector::{Connection, ConnectionError, Sender, Setting, TLS_PREFIX};
 use deployment::pipeline::PipelineName;
-use processors::connections::{Connections, Endpoint, Outside};
+use processors::connections::{Connections, Database, Endpoint, Outside};
 use tls::{Tls, Usage};
 use tracing::{info, warn};
 
@@ -179,21 +180,19 @@ impl Loaded {
             });
         }
 
-        let connection = Connection::read(&settings).map_err(|error| anyhow!("{name}.{error}"))?;
-
-        let mut tls = None;
-        if connection.is_secure {
-            let keys = settings.iter().filter(|(key, _)| key.starts_with(TLS_PREFIX));
-            let keys = keys.map(|(key, setting)| (key.clone(), setting.text.clone())).collect();
-            tls = Some(Arc::new(Tls::load(&TlsSettings::of_client(&keys)?)?));
-        }
-
-        let endpoint = Arc::new(Endpoint::new(connection, Connector::new(tls.clone(), None)));
-        Ok(Loaded {
-            settings,
-            tls,
-            outside: Outside::Receiver(endpoint),
-        })
+        let invalid = |error: ConnectionError| anyhow!("{name}.{error}");
+        let url = settings.get("url").map_or("", |url| &url.text);
+        let tls;
+        let outside = if Address::is_meant_by(url) {
+            let address = Address::read(&settings).map_err(invalid)?;
+            tls = load_tls(&settings, address.is_secure)?;
+            Outside::Database(Arc::new(Database::new(address, Connector::new(tls.clone(), None))))
+        } else {
+            let connection = Connection::read(&settings).map_err(invalid)?;
+            tls = load_tls(&settings, connection.is_secure)?;
+            Outside::Receiver(Arc::new(Endpoint::new(connection, Connector::new(tls.clone(), None))))
+        };
+        Ok(Loaded { settings, tls, outside })
     }
 
     fn with_current_stores(self) -> anyhow::Result<Self> {
@@ -208,4 +207,14 @@ impl Loaded {
         }
         Ok(self)
     }
+}
+
+fn load_tls(settings: &Settings, is_secure: bool) -> anyhow::Result<Option<Arc<Tls>>> {
+    if !is_secure {
+        return Ok(None);
+    }
+
+    let keys = settings.iter().filter(|(key, _)| key.starts_with(TLS_PREFIX));
+    let keys = keys.map(|(key, setting)| (key.clone(), setting.text.clone())).collect();
+    Ok(Some(Arc::new(Tls::load(&TlsSettings::of_client(&keys)?)?)))
 }

@@ -79,6 +79,7 @@ impl Plugins {
                 .processor(&name)
                 .ok_or_else(|| Error::unknown_processor(&name))?;
             check_stage(&deployed)?;
+            check_upsert(&deployed)?;
             let redrive = Redrive::plan(&plugins, &context, &deployed, options.limit, options.skips_right_side).await?;
             if options.is_dry_run {
                 Ok(redrive.outcome)
@@ -314,6 +315,18 @@ fn check_stage(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Error
         stage.pipeline
     );
     Err(Error::new(Refusal::RepartitionedInput, detail))
+}
+
+/// Only the database knows which later records belong to the same row.
+fn check_upsert(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Error> {
+    if !deployment.upserts() {
+        return Ok(());
+    }
+    let detail = format!(
+        "sink {name} has `upsert`, so copies of old records would replace newer rows; {}",
+        deployment::sink::way_to_resend(name)
+    );
+    Err(Error::new(Refusal::CompactedInput, detail))
 }
 
 /// In a compacted topic, the copy of an old record would replace the newest record of its key.

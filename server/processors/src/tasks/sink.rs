@@ -10,6 +10,7 @@
 
 mod commit;
 mod http;
+mod postgres;
 mod progress;
 mod reading;
 mod restore;
@@ -26,7 +27,7 @@ use deployment::sink::{Sink, SinkCommit, Target};
 use deployment::{Deployment, ProcessorName};
 use model::{ErrorCode, LeaderEpoch, Offset, TopicId, TopicPartition};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
 use self::restore::again;
@@ -153,7 +154,7 @@ impl SinkTask {
 
         let delivered = match &subject.sink.target {
             Target::Http(http) => http::Delivery::new(self, http)?.run().await,
-            Target::Postgres(_) => Err(subject.missing_connection()),
+            Target::Postgres(postgres) => postgres::Delivery::new(self, postgres)?.run().await,
             Target::Files(_) => Err(subject.missing_connection()),
         };
         progress::hide_waiting(&subject.entry);
@@ -173,6 +174,21 @@ impl SinkTask {
     async fn await_stop(&mut self, wait_max: Duration) {
         let stopped = self.commands.wait_for(|command| matches!(command, Command::Stop(_)));
         let _ = timeout(wait_max, stopped).await;
+    }
+
+    /// `None` if a pause or a stop comes first, and the work does not end within `grace` after it.
+    async fn unless_halted<T>(&self, grace: Duration, work: impl Future<Output = T>) -> Option<T> {
+        let mut commands = self.commands.clone();
+        let halted = async {
+            // An error means that the supervisor has ended.
+            let _ = commands.wait_for(|command| *command != Command::Run).await;
+            sleep(grace).await;
+        };
+
+        tokio::select! {
+            outcome = work => Some(outcome),
+            () = halted => None,
+        }
     }
 
     fn may_run(&self) -> bool {

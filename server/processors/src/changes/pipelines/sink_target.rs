@@ -1,21 +1,32 @@
 //! Checks the target of a sink against its connection on this node, and describes it for a plan.
 
+use std::time::Duration;
+
 use deployment::Deployment;
-use deployment::sink::{HttpSink, Target};
+use deployment::sink::{HttpSink, PostgresSink, Target};
 use pipeline::duration::shown;
 use pipeline::file::Sink;
+use tokio::time::timeout;
 
-use super::plan::Planner;
+use super::plan::{PlanAction, Planner};
 use super::sink_plan::SinkPlan;
-use crate::connections::{Endpoint, Outside};
+use crate::connections::{Database, Endpoint, Outside};
 use crate::error::{Error, Refusal};
+
+/// Other changes wait meanwhile.
+const CHECK_WAIT_MAX: Duration = Duration::from_secs(12);
 
 impl Planner<'_> {
     /// The caller has the right to the connection.
-    pub(super) async fn check_target(&self, sink: &Sink, _plan: &mut SinkPlan) -> Result<(), Error> {
+    pub(super) async fn check_target(&self, sink: &Sink, plan: &mut SinkPlan) -> Result<(), Error> {
         let connection = sink.target.connection();
         match (&sink.target, self.plugins.connections.get(connection)) {
             (Target::Http(http), Some(Outside::Receiver(endpoint))) => check_path(sink, http, &endpoint),
+            // An outage of the database does not keep the rest of a file from being applied.
+            (Target::Postgres(_), Some(Outside::Database(_))) if plan.action == PlanAction::None => Ok(()),
+            (Target::Postgres(postgres), Some(Outside::Database(database))) => {
+                check_table(sink, postgres, &database).await
+            }
             (target, _) => {
                 let detail = format!(
                     "sink {} needs a connection {connection} with {}, which this node does not have; define it in \
@@ -27,6 +38,31 @@ impl Planner<'_> {
             }
         }
     }
+}
+
+async fn check_table(sink: &Sink, postgres: &PostgresSink, database: &Database) -> Result<(), Error> {
+    let unreachable = |cause: &str| {
+        let detail = format!(
+            "sink {} cannot check its table with connection {}: {cause}",
+            sink.name, postgres.connection
+        );
+        Error::new(Refusal::ConnectionFailed, detail)
+    };
+
+    let checking = async {
+        let session = database
+            .session()
+            .await
+            .map_err(|failure| unreachable(&failure.cause))?;
+        let checked = session.check_sink(postgres).await;
+        session.release();
+        checked.map_err(|failure| {
+            let cause = failure.message.unwrap_or(failure.cause);
+            Error::field("postgres", format!("in sink {}, {cause}", sink.name))
+        })
+    };
+    let checked = timeout(CHECK_WAIT_MAX, checking).await;
+    checked.unwrap_or_else(|_| Err(unreachable("the database does not answer in time")))
 }
 
 fn check_path(sink: &Sink, http: &HttpSink, endpoint: &Endpoint) -> Result<(), Error> {

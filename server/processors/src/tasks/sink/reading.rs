@@ -79,6 +79,13 @@ struct Decoding {
     has_typed_keys: bool,
 }
 
+impl Input {
+    pub(super) fn size_bytes(&self) -> usize {
+        let decoded = self.content.as_ref().ok().and_then(|content| content.value.as_ref());
+        RECORD_OVERHEAD_BYTES + self.stored.size_bytes().max(decoded.map_or(0, Bytes::len))
+    }
+}
+
 impl Content {
     pub(super) fn readable(&self) -> Readable<'_> {
         Readable {

@@ -144,6 +144,7 @@ impl Subject {
                 next: offset.get(),
                 unfinished: Vec::new(),
             },
+            started_ms: Some(client::clock::now().millis()),
             ..SinkCommit::default()
         })
     }

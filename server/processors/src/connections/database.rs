@@ -1,0 +1,216 @@
+//! A PostgreSQL database with the few sessions that the sinks of this node share.
+//!
+//! A session keeps no setting and no prepared statement between transactions, so a pooler such as PgBouncer can stand in between.
+
+mod catalog;
+mod writing;
+
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use client::Connector;
+use connector::postgres::{Address, Blame};
+use model::causes::describe;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+use tokio_postgres::config::SslMode;
+use tokio_postgres::{Client, Config, NoTls};
+
+pub(crate) use self::writing::TaskRow;
+use super::{CHECK_WAIT_MAX, IDLE_TIME_MAX};
+
+const SESSIONS_MAX: usize = 4;
+/// The message `SSLRequest`: its length, and its code.
+const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
+/// The messages of these classes of SQLSTATE are about the server, the login or the table, and quote no record.
+const PUBLIC_CLASSES: [&str; 11] = ["08", "25", "28", "3D", "3F", "40", "42", "53", "55", "57", "58"];
+
+pub struct Database {
+    pub address: Address,
+    connector: Connector,
+    turns: Semaphore,
+    /// The latest is last.
+    idle: Mutex<Vec<(Instant, Link)>>,
+}
+
+/// Dropping it closes its connection, which ends an open transaction. [`Session::release`] keeps it for the next task.
+pub(crate) struct Session<'a> {
+    database: &'a Database,
+    link: Link,
+    _turn: SemaphorePermit<'a>,
+}
+
+struct Link {
+    client: Client,
+    /// The task that reads and writes the socket.
+    _driver: JoinSet<()>,
+}
+
+/// Why a statement or a connection has failed.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    /// For any user who may describe the sink.
+    pub(crate) cause: String,
+    /// The server's message, which can quote the record.
+    pub(crate) message: Option<String>,
+    /// It can quote other rows.
+    pub(crate) detail: Option<String>,
+    pub(crate) blame: Blame,
+}
+
+impl Database {
+    /// `connector` must have TLS if the URL asks for it.
+    #[must_use]
+    pub fn new(address: Address, connector: Connector) -> Self {
+        assert_eq!(address.is_secure, connector.is_secure(), "the connector fits the URL");
+        Database {
+            address,
+            connector,
+            turns: Semaphore::new(SESSIONS_MAX),
+            idle: Mutex::default(),
+        }
+    }
+
+    /// Connects and logs in.
+    ///
+    /// # Errors
+    /// With the cause.
+    pub async fn check(&self) -> Result<(), String> {
+        self.open().await.map(drop).map_err(|failure| failure.cause)
+    }
+
+    /// Waits for its turn.
+    pub(crate) async fn session(&self) -> Result<Session<'_>, Failure> {
+        let turn = self.turns.acquire().await.expect("the semaphore is never closed");
+        self.close_idle_sessions();
+        let reused = self.idle().pop();
+        let link = match reused {
+            Some((_, link)) => link,
+            None => self.open().await?,
+        };
+
+        Ok(Session {
+            database: self,
+            link,
+            _turn: turn,
+        })
+    }
+
+    pub(super) fn close_idle_sessions(&self) {
+        self.idle()
+            .retain(|(since, link)| since.elapsed() < IDLE_TIME_MAX && !link.client.is_closed());
+    }
+
+    async fn open(&self) -> Result<Link, Failure> {
+        let opened = timeout(CHECK_WAIT_MAX, self.log_in()).await;
+        opened.unwrap_or_else(|_| Err(Failure::from("the node cannot connect in time".to_owned())))
+    }
+
+    async fn log_in(&self) -> Result<Link, Failure> {
+        let address = &self.address;
+        let cannot_connect = |error: io::Error| Failure::from(format!("the node cannot connect: {}", describe(&error)));
+        let stream = self.connect().await.map_err(cannot_connect)?;
+        let socket = self.connector.secure(stream, &address.host).await;
+
+        let mut config = Config::new();
+        config
+            .user(&address.user)
+            .dbname(&address.database)
+            .application_name("millstream")
+            // The socket has TLS already, if the URL asks for it.
+            .ssl_mode(SslMode::Disable);
+        if let Some(password) = &address.password {
+            config.password(password);
+        }
+
+        let (client, connection) = config.connect_raw(socket.map_err(cannot_connect)?, NoTls).await?;
+        let mut driver = JoinSet::new();
+        // The client's next call reports the end.
+        driver.spawn(async move { drop(connection.await) });
+        Ok(Link {
+            client,
+            _driver: driver,
+        })
+    }
+
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let mut stream = TcpStream::connect((self.address.host.as_str(), self.address.port)).await?;
+        if self.address.is_secure {
+            stream.write_all(&TLS_REQUEST).await?;
+            if stream.read_u8().await? != b'S' {
+                return Err(io::Error::other(
+                    "the server offers no TLS; to go without, add ?sslmode=disable to the URL",
+                ));
+            }
+        }
+        Ok(stream)
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<(Instant, Link)>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Session<'_> {
+    /// For a whole transaction. The server's own timeouts come first, unless the network has failed.
+    pub(crate) const WAIT_MAX: Duration = Duration::from_secs(90);
+
+    /// The timeouts also end the transaction of a node that has vanished. That for a lock is short, because other sinks need the session.
+    pub(crate) async fn begin(&self) -> Result<(), Failure> {
+        let begin = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL TimeZone = 'UTC'; SET LOCAL lock_timeout = '5s'; \
+                     SET LOCAL statement_timeout = '60s'; SET LOCAL idle_in_transaction_session_timeout = '60s'";
+        Ok(self.link.client.batch_execute(begin).await?)
+    }
+
+    /// Call it outside a transaction.
+    pub(crate) fn release(self) {
+        self.database.idle().push((Instant::now(), self.link));
+    }
+
+    pub(crate) async fn roll_back(self) {
+        if self.link.client.batch_execute("ROLLBACK").await.is_ok() {
+            self.release();
+        }
+    }
+}
+
+impl From<String> for Failure {
+    fn from(cause: String) -> Self {
+        Failure {
+            cause,
+            message: None,
+            detail: None,
+            blame: Blame::Database,
+        }
+    }
+}
+
+/// It blames no record. Only [`Session::commit`] does.
+impl From<tokio_postgres::Error> for Failure {
+    fn from(error: tokio_postgres::Error) -> Self {
+        let Some(refusal) = error.as_db_error() else {
+            return Failure::from(format!(
+                "the session with the database has failed: {}",
+                describe(&error)
+            ));
+        };
+
+        let code = refusal.code().code();
+        let message = format!("the database answers: {} (SQLSTATE {code})", refusal.message());
+        let cause = if PUBLIC_CLASSES.iter().any(|class| code.starts_with(class)) {
+            message.clone()
+        } else {
+            format!("the database answers with SQLSTATE {code}")
+        };
+
+        Failure {
+            message: Some(message),
+            detail: refusal.detail().map(str::to_owned),
+            ..Failure::from(cause)
+        }
+    }
+}
