@@ -81,7 +81,7 @@ def an_outage_makes_no_dead_letters_however_long_it_lasts(cluster, _admin):
         for answer in (Response(500), Response(401), Response(429, headers={"retry-after": "1"}), None):
             receiver.requests.clear()
             receiver.answer = lambda _request, answer=answer: answer
-            sinks.command("sink", "resume", "notify")
+            sinks.api("POST", "sinks/notify/resume")
             wait_for_requests(receiver, 10)
 
         receiver.answer = lambda _request: Response()
@@ -193,8 +193,48 @@ def status_410_stops_a_sink_until_it_is_resumed(cluster, _admin):
         contains(sinks.wait_for_fault("notify", "processor_failed"), "410")
         equal(1, len(receiver.requests), "the number of requests")
 
-        sinks.command("sink", "resume", "notify")
+        sinks.api("POST", "sinks/notify/resume")
         equal(1, sinks.settle("notify")["delivered"], "the deliveries")
+
+        receiver.answer = lambda request: Response(410 if request.value == 2 else 204)
+        sinks.send([("a", 2), ("a", 3)])
+        sinks.wait_for_fault("notify", "processor_failed")
+        # On a busy machine, the command may return before the task has had its answer.
+        until(lambda: sinks.attempt("sink", "resume", "notify"), "resume fails", lambda ended: ended.returncode == 1 and "410" in ended.stdout)
+        sinks.command("sink", "skip", "notify")
+        equal([1, 3], [request.value for request in receiver.wait_delivered(2)], "the values after a skip")
+
+
+@scenario
+def a_sink_waits_for_retry_after_and_for_its_owners_quota(cluster, _admin):
+    arrivals = []
+
+    def answer(_request):
+        arrivals.append(time.monotonic())
+        return Response(429, headers={"retry-after": "2"}) if len(arrivals) == 1 else Response()
+
+    with with_receiver(cluster) as (sinks, receiver):
+        receiver.answer = answer
+        sinks.create("notify")
+        sinks.send([("a", 1)])
+        receiver.wait_delivered(1)
+        # The node's clock counts whole milliseconds.
+        assert arrivals[1] - arrivals[0] > 1.99, arrivals
+
+        sinks.command("quota", "set", "--client-id", "sink:notify", "consumer_byte_rate=10")
+
+        def warnings():
+            sinks.send([("a", "x" * 1000)])
+            return [warning["code"] for warning in sinks.status("notify")["warnings"]]
+
+        until_equal(["throttled"], warnings, "the warnings")
+
+
+@scenario
+def a_plan_warns_that_more_partitions_can_reorder_the_deliveries_of_a_key(cluster, _admin):
+    with with_receiver(cluster) as (sinks, _receiver):
+        sinks.create("notify")
+        contains(sinks.command("plan", sinks.save("topics: { orders: { partitions: 2 } }")), "sink notify", "overtake")
 
 
 @scenario
@@ -208,7 +248,8 @@ def a_sink_that_retention_overtakes_stops_and_names_the_lost_offsets(cluster, _a
         sinks.wait_for_fault("notify", "sink_near_retention")
 
         sinks.api("DELETE", "topics/orders/records", {"partitions": [{"partition": 0, "before": 3}]})
-        sinks.command("sink", "resume", "notify")
+        sinks.wait("notify", "shows the loss", lambda status: "offsets 0 to 2" in str(status["faults"]))
+        sinks.api("POST", "sinks/notify/resume")
         contains(sinks.wait_for_fault("notify", "processor_failed"), "the offsets 0 to 2 of orders-0 were deleted")
         contains(sinks.status("notify")["faults"][0]["remedy"], "To go on without them, run `millstream sink skip")
         equal([], receiver.requests, "the requests")

@@ -335,6 +335,13 @@ impl Deployment {
         matches!(target, Some(Target::Postgres(postgres)) if !postgres.upsert.is_empty())
     }
 
+    /// Whether it is a sink whose receiver can depend on the order of each key.
+    #[must_use]
+    pub fn keeps_key_order(&self) -> bool {
+        let target = self.sink.as_ref().map(|sink| &sink.target);
+        matches!(target, Some(Target::Http(_))) || self.upserts()
+    }
+
     /// What users call it.
     #[must_use]
     pub fn noun(&self) -> &'static str {

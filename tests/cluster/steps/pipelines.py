@@ -96,13 +96,16 @@ class Pipelines:
         self.directory, self.bootstrap, self._server = directory, bootstrap, server
         self.writer = Writer(bootstrap)
 
-    def command(self, *words, code=0):
-        """Returns what the command prints."""
+    def attempt(self, *words: object) -> subprocess.CompletedProcess[str]:
         environment = os.environ | {"MILLSTREAM_URL": self._server().http, "MILLSTREAM_BOOTSTRAP": self.bootstrap}
-        ended = subprocess.run(
+        return subprocess.run(
             [harness.binary(), *words], env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, text=True, timeout=RESULT_SECONDS_MAX,
         )  # fmt: skip
+
+    def command(self, *words, code=0):
+        """Returns what the command prints."""
+        ended = self.attempt(*words)
         assert ended.returncode == code, f"{words} exited with {ended.returncode}:\n{ended.stdout}"
         return ended.stdout
 

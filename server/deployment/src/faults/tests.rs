@@ -470,6 +470,10 @@ fn a_stage_names_the_partition_whose_slow_clock_holds_the_others_back() {
             is_named,
             "{time_ms:?} {lag}"
         );
+
+        // A quota explains the delay.
+        status.upstream[0].tasks[1].quota = Some("consumer_byte_rate".into());
+        assert!(!warning_codes(&status, now_ms).contains(&"clock_skew"));
     }
 }
 

@@ -95,11 +95,12 @@ impl SinkTask {
     /// Returns when the run has ended. The outcome is published on the task board.
     pub(super) async fn run(mut self) {
         let subject = self.subject.clone();
+        let commands = self.commands.clone();
         subject.entry.queries.close();
 
         tokio::select! {
             () = self.retry_until_stopped() => {}
-            never = subject.watch_retention() => match never {},
+            never = subject.watch_retention(commands) => match never {},
         }
         info!(sink = %subject.name, partition = %subject.input.partition, "task ended");
     }

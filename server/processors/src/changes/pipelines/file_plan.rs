@@ -185,6 +185,10 @@ impl Planner<'_> {
                     let remedy = "add the step `key: key` before it, so that its records are repartitioned";
                     return Err(Error::field("partitions", format!("{risk}; {remedy}")));
                 }
+                None if deployment.keeps_key_order() => warnings.push(format!(
+                    "more partitions of {input} move keys between the tasks of sink {name}, so a key's new records can overtake those \
+                     that still wait; stop the producers until `millstream sink status {name}` shows no lag"
+                )),
                 None if deployment.operation.kind() == Kind::Rekey || deployment.is_sink() => {}
                 _ => warnings.push(format!("{risk}, if it keeps any; its results are then partial")),
             }

@@ -50,7 +50,9 @@ impl SinkTask {
         subject.check_input(&self.committed).await?;
 
         self.append(self.committed.clone()).await?;
-        if self.committed.gone_in_version == Some(deployment.version) {
+        // An operator who skips the record takes the 410 to be about that record.
+        let is_skipped = subject.skipped_offset() == Some(self.committed.position.first_unfinished());
+        if self.committed.gone_in_version == Some(deployment.version) && !is_skipped {
             return Err(Halt::Stop(GONE.to_owned()));
         }
         Ok(())

@@ -6,8 +6,10 @@ use std::time::Duration;
 use client::{FetchLimits, Isolation, Start};
 use connector::{Backlog, Retention};
 use model::record_batch::Record;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::super::launch::Command;
 use super::Subject;
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -17,25 +19,24 @@ const SAMPLE_BYTES_MAX: usize = 64 << 10;
 const KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 
 impl Subject {
-    pub(super) async fn watch_retention(&self) -> Infallible {
+    pub(super) async fn watch_retention(&self, commands: watch::Receiver<Command>) -> Infallible {
         loop {
             sleep(INTERVAL).await;
             // The task itself reports an input that cannot be read.
-            let risk = self.retention_risk().await;
+            let is_paused = *commands.borrow() == Command::Pause;
+            let risk = self.retention_risk(is_paused).await;
             if self.entry.position().is_some() {
-                self.entry
-                    .show_sink(|_, progress| progress.retention_risk = risk.map(str::to_owned));
+                self.entry.show_sink(|_, progress| progress.retention_risk = risk);
             }
         }
     }
 
-    async fn retention_risk(&self) -> Option<&'static str> {
+    async fn retention_risk(&self, is_paused: bool) -> Option<String> {
         let position = self.entry.position()?;
         let offsets = self.entry.ends()[0]?.since(position);
         if offsets <= 0 {
             return None;
         }
-        let retention = self.retention().await?;
 
         let limits = FetchLimits {
             records_max: SAMPLE_RECORDS_MAX,
@@ -47,7 +48,17 @@ impl Subject {
             .parts
             .client
             .fetch_step(&self.parts.context, &self.input, Start::Offset(position), &limits);
-        let sample = fetching.await.ok()?.records;
+        let sample = match fetching.await {
+            Ok(fetched) => fetched.records,
+            // A running task may hold those records, and otherwise stops and names them.
+            Err(client::Error::OutOfRange { log_start, .. }) if position < log_start && is_paused => {
+                let last = log_start.get() - 1;
+                return Some(format!(
+                    "the undelivered offsets {position} to {last} are deleted already"
+                ));
+            }
+            Err(_) => return None,
+        };
         let record_bytes = sample
             .iter()
             .map(Record::size_bytes)
@@ -58,7 +69,8 @@ impl Subject {
             first_timestamp: sample[0].timestamp,
             size_bytes: offsets.saturating_mul(record_bytes.try_into().ok()?),
         };
-        retention.risk(backlog, client::clock::now())
+        let risk = self.retention().await?.risk(backlog, client::clock::now());
+        risk.map(str::to_owned)
     }
 
     /// `None` for a topic that is only compacted.
