@@ -312,7 +312,7 @@ export interface paths {
         put?: never;
         /**
          * Check that this node can connect
-         * @description It connects and verifies the certificate. It sends no request, so it does not try the credentials.
+         * @description It connects and verifies the certificate. It logs in to a database, but sends no HTTP request.
          */
         post: operations["check_connection"];
         delete?: never;
@@ -3168,7 +3168,7 @@ export interface components {
             name: string;
             /** @description The scheme, the host and the port of its URL. Null for the connection of a source. */
             origin: string | null;
-            /** @description How many keys sign or verify its requests. */
+            /** @description How many keys sign or verify its requests, or 1 for a password. */
             secrets: number;
         };
         /** @description Whether this node can connect. */
@@ -5786,7 +5786,7 @@ export interface components {
             /** @description The SHA-256 of an uploaded module. */
             module?: string | null;
         };
-        /** @description One request. */
+        /** @description One request, one transaction of a database, or one upload. */
         SinkAttempt: {
             /**
              * @description The first 512 bytes of the response, with the connection's secrets hidden. Null unless the caller may use the connection and
@@ -5795,13 +5795,19 @@ export interface components {
             answer: string | null;
             /** Format: int64 */
             duration_ms: number;
-            /** @description Why there is no status. */
+            /** @description Why it has failed, if there is no status. */
             error: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description That of its first record.
+             */
             offset: number;
             /** Format: int32 */
             partition: number;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description The HTTP status.
+             */
             status: number | null;
             success: boolean;
             /**
@@ -5809,6 +5815,12 @@ export interface components {
              * @description When it ended, in milliseconds since the Unix epoch.
              */
             time_ms: number;
+        };
+        /** @description The settings of `files`, with their defaults. */
+        SinkFiles: {
+            /** Format: int64 */
+            every_ms: number;
+            prefix: string;
         };
         /** @description The settings of `http`, with their defaults. */
         SinkHttp: {
@@ -5841,6 +5853,12 @@ export interface components {
             version: number;
             warnings: string[];
         };
+        /** @description The settings of `postgres`. */
+        SinkPostgres: {
+            table: string;
+            /** @description Empty if rows are appended. */
+            upsert: string[];
+        };
         /** @description The status of a sink. */
         SinkStatus: components["schemas"]["SinkSummary"] & {
             /** @description The latest 10 successes and the latest 10 failures, newest first. A task remembers three of each until it restarts. */
@@ -5848,9 +5866,11 @@ export interface components {
             dead_letter_topic: string;
             /** @description The reasons why records are not delivered, or soon may be lost. */
             faults: components["schemas"]["ProcessorFault"][];
-            http: components["schemas"]["SinkHttp"];
+            files: components["schemas"]["SinkFiles"] | null;
+            http: components["schemas"]["SinkHttp"] | null;
             /** @description The user as whom it runs, such as `User:ada`. Null if it was applied without a login. */
             owner: string | null;
+            postgres: components["schemas"]["SinkPostgres"] | null;
             /** @description Sorted by partition. */
             tasks: components["schemas"]["SinkTask"][];
             warnings: components["schemas"]["ProcessorFault"][];
@@ -5909,7 +5929,7 @@ export interface components {
             state: components["schemas"]["TaskState"];
             /**
              * Format: int32
-             * @description The records that it holds, at most 1,000.
+             * @description The records that it has read and not yet delivered.
              */
             waiting: number;
         };

@@ -1,4 +1,4 @@
-// The latest requests of a sink, each with the receiver's answer as plain text.
+// The latest attempts of a sink, each with the receiver's answer as plain text.
 import { formatSpan } from "../format";
 import { Section } from "../parts/Head";
 import { MessageLink } from "../parts/Links";
@@ -35,7 +35,7 @@ export function Attempts({ status: { from, attempts } }: { status: Status }) {
 }
 
 function statusCell({ success, status }: Attempt) {
-  return success ? status : <Marked tone="warn">{status ?? "no answer"}</Marked>;
+  return success ? (status ?? "written") : <Marked tone="warn">{status ?? "failed"}</Marked>;
 }
 
 function explanation({ error, answer }: Attempt) {

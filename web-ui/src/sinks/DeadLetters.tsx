@@ -21,7 +21,8 @@ export function DeadLetters({ status }: { status: Status }) {
       Rejected and skipped records go to <TopicLink topic={status.dead_letter_topic} />.
     </>
   );
-  const opener = status.rejected > 0 && (
+  // With `upsert`, an old record would replace a newer row.
+  const opener = status.rejected > 0 && !status.postgres?.upsert.length && (
     <Needs right="Alter" on={ofProcessor(status.name)}>
       <button type="button" className="button" onClick={() => setOpen(true)}>
         Redrive

@@ -4,7 +4,9 @@ import { Section } from "../parts/Head";
 import { TopicLink } from "../parts/Links";
 import type { Status } from "./requests";
 
-export function Delivery({ status: { name, from, connection, to, lag, delivered, rejected, http } }: { status: Status }) {
+export function Delivery({ status }: { status: Status }) {
+  const { name, from, connection, to, lag, delivered, rejected, http } = status;
+
   return (
     <Section title="Delivery">
       <ol className="steps">
@@ -23,9 +25,7 @@ export function Delivery({ status: { name, from, connection, to, lag, delivered,
           </div>
         </li>
         <li>
-          <div className="down mono wrap">
-            {http.method} {http.path}
-          </div>
+          <div className="down mono wrap">{target(status)}</div>
           <div className="step">
             <b className="wrap">connection {connection}</b>
           </div>
@@ -33,7 +33,7 @@ export function Delivery({ status: { name, from, connection, to, lag, delivered,
         {to !== null && (
           <li>
             <div className="down wrap">
-              Each record, with the answer as <code>{http.reply_as}</code>
+              Each record, with the answer as <code>{http?.reply_as}</code>
             </div>
             <div className="topic">
               <TopicLink topic={to} className="name" />
@@ -43,4 +43,10 @@ export function Delivery({ status: { name, from, connection, to, lag, delivered,
       </ol>
     </Section>
   );
+}
+
+function target({ http, postgres, files }: Status): string {
+  if (http) return `${http.method} ${http.path}`;
+  if (postgres) return `table ${postgres.table}`;
+  return files ? `files in ${files.prefix}/` : "";
 }
