@@ -25,7 +25,7 @@ DELIVERY_SECONDS_MAX = 150
 @dataclasses.dataclass
 class Response:
     status: int = 204
-    body: str = ""
+    body: str | bytes = ""
     headers: dict[str, str] = dataclasses.field(default_factory=dict)
 
 
@@ -78,7 +78,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             return
 
         request.status = response.status
-        body = response.body.encode()
+        body = response.body.encode() if isinstance(response.body, str) else response.body
         self.send_response(response.status)
         for name, value in (response.headers | {"content-length": str(len(body))}).items():
             self.send_header(name, value)

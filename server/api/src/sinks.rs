@@ -181,7 +181,7 @@ pub struct Connections {
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct Connection {
     pub name: String,
-    /// The scheme, the host and the port of its URL. Null for the connection of a source.
+    /// The scheme, the host and the port of its URL, or the whole URL of a bucket or a directory. Null for the connection of a source.
     #[schema(required)]
     pub origin: Option<String>,
     /// The names of its headers.

@@ -17,7 +17,7 @@ mod tests;
 mod transport;
 
 // The manifest names it only to choose its version.
-use idna_adapter as _;
+extern crate idna_adapter as _;
 
 pub use bucket::{Bucket, Creation};
 pub use error::Error;

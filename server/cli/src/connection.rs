@@ -27,7 +27,7 @@ enum Verb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Let a node connect and verify the certificate. It logs in to a database, but sends no HTTP request.
+    /// Let a node connect and verify the certificate. It logs in to a database and writes to a bucket, but calls no receiver.
     Check {
         /// Connection name.
         name: String,

@@ -6,12 +6,13 @@
 //! ```
 //! A [`Connection`] is all that a sink can reach. No path leaves its URL, and no answer shows its secrets.
 //!
-//! [`postgres`] has the statements that write records to a table.
+//! [`postgres`] has the statements that write records to a table, and [`files`] the names, lines and limits of files.
 //!
 //! For a source, a [`Sender`] verifies each request, and a [`Webhook`] is the record that it becomes.
 
 mod answer;
 mod connection;
+pub mod files;
 mod mapping;
 mod path;
 pub mod postgres;

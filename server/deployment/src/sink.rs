@@ -104,6 +104,8 @@ pub struct SinkCommit {
     pub started_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_database: Option<DatabasePosition>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<FilePlan>,
 }
 
 /// The offset that a task has last seen in the table `millstream_offsets`. A database that has a lower one has lost rows.
@@ -112,6 +114,17 @@ pub struct DatabasePosition {
     pub connection: String,
     pub table: String,
     pub next: i64,
+}
+
+/// The next file of a task. Its name comes from the first record, and stays if that record is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct FilePlan {
+    pub offset: i64,
+    pub epoch: i32,
+    /// `every` counts from here.
+    pub arrival_ms: i64,
+    /// The end of its range, once it is due. From then on, the file may exist.
+    pub end: Option<i64>,
 }
 
 /// Every offset below `next` is finished, apart from those in `unfinished`.
@@ -377,6 +390,13 @@ mod tests {
         ] {
             assert_eq!(encode_value(&decode_value::<Sink>(stored.as_bytes()).unwrap()), stored);
         }
+    }
+
+    #[test]
+    fn a_file_plan_keeps_its_stored_form() {
+        let stored = r#"{"offset":7,"epoch":3,"arrival_ms":1000,"end":9}"#;
+        let plan: FilePlan = decode_value(stored.as_bytes()).unwrap();
+        assert_eq!(encode_value(&plan), stored);
     }
 
     #[test]

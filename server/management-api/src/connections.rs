@@ -45,6 +45,12 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
             headers: Vec::new(),
             secrets: sender.secret_count(),
         },
+        Outside::Bucket(bucket) => Connection {
+            name,
+            origin: Some(bucket.url().to_owned()),
+            headers: Vec::new(),
+            secrets: 0,
+        },
     });
     Json(Connections {
         connections: connections.collect(),
@@ -53,7 +59,8 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
 
 /// Check that this node can connect
 ///
-/// It connects and verifies the certificate. It logs in to a database, but sends no HTTP request.
+/// It connects and verifies the certificate. It logs in to a database, but sends no request to a receiver.
+/// In a bucket or a directory, it writes and reads the object `_millstream_check`.
 #[utoipa::path(
     post,
     path = "/api/v1/connections/{name}/check",
@@ -79,14 +86,11 @@ pub(crate) async fn check(
             format!("this node has no connection {name} with a URL"),
         )
     };
+    let outside = gateway.plugins.connections.get(&name).ok_or_else(unknown)?;
+    let origin = outside.origin().ok_or_else(unknown)?;
 
     let start = Instant::now();
-    let (origin, checked) = match gateway.plugins.connections.get(&name) {
-        Some(Outside::Receiver(endpoint)) => (endpoint.connection.origin(), endpoint.check().await),
-        Some(Outside::Database(database)) => (database.address.origin(), database.check().await),
-        Some(Outside::Sender(_)) | None => return Err(unknown()),
-    };
-    if let Err(cause) = checked {
+    if let Err(cause) = outside.check().await {
         return Err(Problem::new(
             StatusCode::BAD_GATEWAY,
             "connection_failed",

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
+use bucket::Bucket;
 use bytes::Bytes;
 use client::Connector;
 use client::http::Connection as Socket;
@@ -19,7 +20,7 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, RETRY_AFTER};
 use hyper::{Request, Response};
 use model::causes::describe;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 pub use self::database::Database;
 pub(crate) use self::database::{Failure, Session, TaskRow};
@@ -43,6 +44,7 @@ pub enum Outside {
     Receiver(Arc<Endpoint>),
     Database(Arc<Database>),
     Sender(Arc<Sender>),
+    Bucket(Arc<Bucket>),
 }
 
 /// A connection with its open sockets.
@@ -110,6 +112,39 @@ impl Outside {
             _ => None,
         }
     }
+
+    #[must_use]
+    pub fn bucket(self) -> Option<Arc<Bucket>> {
+        match self {
+            Outside::Bucket(bucket) => Some(bucket),
+            _ => None,
+        }
+    }
+
+    /// What may be shown of its URL. `None` if it has none.
+    #[must_use]
+    pub fn origin(&self) -> Option<String> {
+        match self {
+            Outside::Receiver(endpoint) => Some(endpoint.connection.origin()),
+            Outside::Database(database) => Some(database.address.origin()),
+            Outside::Sender(_) => None,
+            Outside::Bucket(bucket) => Some(bucket.url().to_owned()),
+        }
+    }
+
+    /// # Errors
+    /// With the cause.
+    pub async fn check(&self) -> Result<(), String> {
+        match self {
+            Outside::Receiver(endpoint) => endpoint.check().await,
+            Outside::Database(database) => database.check().await,
+            Outside::Sender(_) => Ok(()),
+            Outside::Bucket(bucket) => match timeout(CHECK_WAIT_MAX, bucket.check()).await {
+                Ok(checked) => checked.map_err(|error| error.to_string()),
+                Err(_) => Err("the store does not answer in time".to_owned()),
+            },
+        }
+    }
 }
 
 impl Endpoint {
@@ -132,7 +167,7 @@ impl Endpoint {
     ///
     /// # Errors
     /// With the cause.
-    pub async fn check(&self) -> Result<(), String> {
+    async fn check(&self) -> Result<(), String> {
         self.open(Instant::now() + CHECK_WAIT_MAX).await.map(drop)
     }
 

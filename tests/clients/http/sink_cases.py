@@ -1,6 +1,7 @@
 """The routes for sinks and connections, and the examples of their page. `tests/cluster/sinks.py` tests the delivery."""
 
 import contextlib
+import gzip
 import pathlib
 import tempfile
 
@@ -88,6 +89,20 @@ def a_sink_sends_a_value_with_a_schema_or_a_serde_as_json():
         for name, source in [("avro", with_schema), ("binary", with_serde)]:
             call("PUT", f"/api/v1/sinks/{name}", sink_of(source, path="/{id}", parameters={"id": "value.id"}), ok=201)
         equal({"/7": {"id": 7}, "/8": {"id": 8}}, {request.path: request.value for request in receiver.wait_delivered(2)})
+
+
+@case
+def a_file_has_what_a_serde_has_decoded_as_an_export_does():
+    with tempfile.TemporaryDirectory() as directory, node_with_connection(f"file://{directory}"):
+        name = topic(partitions=1)
+        serde = upload("json-binary-serde")
+        call("PUT", f"/api/v1/topics/{name}/plugins", {"key_serde": serde, "value_serde": serde}, ok=201)
+        write(name, [{"key": key, "value": {"id": 8}} for key in ("ada", "42", 42, {"id": 7})])
+
+        call("PUT", SINK, {"from": name, "start": "earliest", "files": {"connection": "crm", "every": "1s"}}, ok=201)
+        status_with("has written its file", lambda status: status["delivered"] == 4)
+        [file] = pathlib.Path(directory).rglob("*.jsonl.gz")
+        equal(call("GET", f"/api/v1/topics/{name}/export", ok=200).body, gzip.decompress(file.read_bytes()))
 
 
 @case

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, ensure};
+use bucket::Bucket;
 use clap::Args;
 use client::Connector;
 use config::security::TlsSettings;
@@ -187,6 +188,13 @@ impl Loaded {
             let address = Address::read(&settings).map_err(invalid)?;
             tls = load_tls(&settings, address.is_secure)?;
             Outside::Database(Arc::new(Database::new(address, Connector::new(tls.clone(), None))))
+        } else if bucket::Settings::is_for(url) {
+            let pairs = settings
+                .iter()
+                .map(|(key, setting)| (key.as_str(), setting.text.as_str()));
+            let read = bucket::Settings::read(pairs).map_err(|error| anyhow!("{name}.{error}"))?;
+            tls = load_tls(&settings, read.needs_tls())?;
+            Outside::Bucket(Arc::new(Bucket::new(read, Connector::new(tls.clone(), None))?))
         } else {
             let connection = Connection::read(&settings).map_err(invalid)?;
             tls = load_tls(&settings, connection.is_secure)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use client::{CallContext, Client, Producer, ProducerOptions};
 use deployment::placement::Placement;
 use deployment::{Deployment, ProcessorName};
-use memory::{Budget, Turns};
+use memory::{Budget, SubjectLimit, Turns};
 use model::causes::describe;
 use tokio::sync::Semaphore;
 
@@ -32,6 +32,9 @@ const TURNS_MIN: usize = 4;
 const TURNS_MAX: usize = 1 << 16;
 /// A step of a slow plugin can take seconds.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
+/// For each connection. Between these, a core compresses one file while another is on its way.
+const UPLOADS_MIN: usize = 4;
+const UPLOADS_MAX: usize = 16;
 
 pub(super) fn producer_options() -> ProducerOptions {
     ProducerOptions {
@@ -61,6 +64,8 @@ pub(crate) struct TaskParts {
     /// One permit per core. Limits how many tasks compute at a time.
     pub(super) cores: Arc<Semaphore>,
     pub(super) connections: Arc<Connections>,
+    /// Limits the files in memory by connection, so a store that hangs holds up no other.
+    pub(super) uploads: SubjectLimit,
 }
 
 impl TaskParts {
@@ -85,6 +90,7 @@ impl TaskParts {
             tables: Tables::default(),
             cores: Arc::new(Semaphore::new(cores)),
             connections: plugins.connections.clone(),
+            uploads: SubjectLimit::new((2 * cores).clamp(UPLOADS_MIN, UPLOADS_MAX)),
         }
     }
 

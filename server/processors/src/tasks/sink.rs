@@ -9,6 +9,7 @@
 //! - No call, however slow, delays a command by more than a moment.
 
 mod commit;
+mod files;
 mod http;
 mod postgres;
 mod progress;
@@ -156,7 +157,7 @@ impl SinkTask {
         let delivered = match &subject.sink.target {
             Target::Http(http) => http::Delivery::new(self, http)?.run().await,
             Target::Postgres(postgres) => postgres::Delivery::new(self, postgres)?.run().await,
-            Target::Files(_) => Err(subject.missing_connection()),
+            Target::Files(files) => files::deliver(self, files).await,
         };
         progress::hide_waiting(&subject.entry);
         delivered

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use deployment::Deployment;
-use deployment::sink::{HttpSink, PostgresSink, Target};
+use deployment::sink::{FilesSink, HttpSink, PostgresSink, Target};
 use pipeline::duration::shown;
 use pipeline::file::Sink;
 use tokio::time::timeout;
@@ -27,6 +27,7 @@ impl Planner<'_> {
             (Target::Postgres(postgres), Some(Outside::Database(database))) => {
                 check_table(sink, postgres, &database).await
             }
+            (Target::Files(files), Some(Outside::Bucket(_))) => self.check_folder(sink, files),
             (target, _) => {
                 let detail = format!(
                     "sink {} needs a connection {connection} with {}, which this node does not have; define it in \
@@ -37,6 +38,25 @@ impl Planner<'_> {
                 Err(Error::new(Refusal::UnknownConnection, detail))
             }
         }
+    }
+
+    /// Two such sinks would give their files the same names, and each would take the other's for its own.
+    fn check_folder(&self, sink: &Sink, files: &FilesSink) -> Result<(), Error> {
+        let has_folder = |deployment: &Deployment| {
+            let target = deployment.sink.as_ref().map(|other| &other.target);
+            matches!(target, Some(Target::Files(other)) if other.connection == files.connection && other.prefix == files.prefix)
+        };
+        let mut others = self.processors.iter().filter(|other| other.name != sink.name);
+        let Some(other) = others.find(|other| other.deployment.input == sink.from && has_folder(&other.deployment))
+        else {
+            return Ok(());
+        };
+
+        let reason = format!(
+            "sink {} already writes {} to the folder {}; give sink {} another `prefix`",
+            other.name, sink.from, files.prefix, sink.name
+        );
+        Err(Error::field("prefix", reason))
     }
 }
 

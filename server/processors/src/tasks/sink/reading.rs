@@ -7,8 +7,9 @@ use bytes::Bytes;
 use client::{BatchProducers, FetchLimits, Fetched, Isolation, Start};
 use connector::Readable;
 use deployment::dead_letter::RedriveTarget;
+use deployment::sink::Target;
 use deployment::typed_keys::to_plain;
-use model::record_batch::Record;
+use model::record_batch::{Record, RecordHeader};
 use model::{LeaderEpoch, Offset};
 use plugin::schemas::{DECODED_BYTES_MAX, Decode, Decoder};
 use schemas::Part;
@@ -103,6 +104,17 @@ impl Subject {
         fetch: Fetch,
         prepare: impl FnOnce(Vec<Input>) -> T + Send + 'static,
     ) -> Result<Read<T>, Halt> {
+        match self.read_stored(fetch).await? {
+            Read::Records { prepared, epoch, .. } => {
+                let (prepared, next) = self.decode(prepared, prepare).await?;
+                Ok(Read::Records { prepared, next, epoch })
+            }
+            Read::Deleted(log_start) => Ok(Read::Deleted(log_start)),
+        }
+    }
+
+    /// The first half of [`Subject::read`].
+    pub(super) async fn read_stored(&self, fetch: Fetch) -> Result<Read<Fetched>, Halt> {
         let position = fetch.position;
         let mut fetched = match self.fetch(fetch).await {
             Ok(fetched) => fetched,
@@ -132,11 +144,21 @@ impl Subject {
             changelog: self.changelog_id,
         };
         fetched.records.retain(|record| !target.ignores(record));
-        let epoch = fetched.epoch;
+        Ok(Read::Records {
+            next: fetched.next,
+            epoch: fetched.epoch,
+            prepared: fetched,
+        })
+    }
+
+    /// The second half. Also returns the offset after the records that `prepare` has got, which may not be all.
+    pub(super) async fn decode<T: Send + 'static>(
+        &self,
+        mut fetched: Fetched,
+        prepare: impl FnOnce(Vec<Input>) -> T + Send + 'static,
+    ) -> Result<(T, Offset), Halt> {
         if fetched.records.is_empty() {
-            let prepared = prepare(Vec::new());
-            let next = fetched.next;
-            return Ok(Read::Records { prepared, next, epoch });
+            return Ok((prepare(Vec::new()), fetched.next));
         }
 
         let (records, has_typed_keys) = self.apply_serdes(&mut fetched).await?;
@@ -152,8 +174,7 @@ impl Subject {
         });
 
         let (prepared, left_out) = preparing.await?;
-        let next = left_out.unwrap_or(fetched.next);
-        Ok(Read::Records { prepared, next, epoch })
+        Ok((prepared, left_out.unwrap_or(fetched.next)))
     }
 
     /// The records count for the owner's quota, as those of a processor do.
@@ -178,7 +199,7 @@ impl Subject {
             bytes_max: fetch.bytes_max,
             wait: FETCH_WAIT,
             isolation: Isolation::ReadCommitted,
-            wants_arrivals: false,
+            wants_arrivals: matches!(self.sink.target, Target::Files(_)),
             wants_producers: true,
         };
         let fetched = client
@@ -310,5 +331,21 @@ impl Decoding {
             key_json: record.json(Part::Key, decode_key)?,
             value: record.json(Part::Value, decode_value)?.or_else(|| record.value.clone()),
         })
+    }
+}
+
+/// The record without a hold on its fetch.
+pub(super) fn copied(record: &Record) -> Record {
+    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
+    let headers = record.headers.iter().map(|header| RecordHeader {
+        key: Bytes::copy_from_slice(&header.key),
+        value: copy(&header.value),
+    });
+
+    Record {
+        key: copy(&record.key),
+        value: copy(&record.value),
+        headers: headers.collect(),
+        ..*record
     }
 }

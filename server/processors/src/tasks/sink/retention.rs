@@ -74,7 +74,7 @@ impl Subject {
     }
 
     /// `None` for a topic that is only compacted.
-    async fn retention(&self) -> Option<Retention> {
+    pub(super) async fn retention(&self) -> Option<Retention> {
         let topic = &self.input.topic;
         let found = self
             .parts

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use connector::{Ending, Mapping, Message, message_id};
 use deployment::sink::HttpSink;
-use model::record_batch::{Record, RecordHeader};
+use model::record_batch::Record;
 
 use super::super::Subject;
-use super::super::reading::Input;
+use super::super::reading::{Input, copied};
 
 /// What a record takes beside its bytes, while a task holds it.
 const RECORD_OVERHEAD_BYTES: usize = 512;
@@ -87,19 +87,4 @@ fn own(bytes: Option<&Bytes>, stored: &Option<Bytes>, copy: &Option<Bytes>) -> O
 
 fn is_same(bytes: &Bytes, other: &Option<Bytes>) -> bool {
     other.as_deref().is_some_and(|other| std::ptr::eq(&**bytes, other))
-}
-
-fn copied(record: &Record) -> Record {
-    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-    let headers = record.headers.iter().map(|header| RecordHeader {
-        key: Bytes::copy_from_slice(&header.key),
-        value: copy(&header.value),
-    });
-
-    Record {
-        key: copy(&record.key),
-        value: copy(&record.value),
-        headers: headers.collect(),
-        ..*record
-    }
 }
