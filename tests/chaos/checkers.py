@@ -4,7 +4,7 @@ import bisect
 import collections
 import dataclasses
 
-from tests.chaos import group_checkers, transaction_checkers
+from tests.chaos import group_checkers, sink_checkers, transaction_checkers
 
 METADATA_LOG = "__cluster_metadata-0"
 
@@ -31,6 +31,8 @@ class Evidence:
     versions: dict = dataclasses.field(default_factory=dict)
     # The values in the share group's dead-letter topic. None without `--all-groups`, or if the run ended early.
     dead_letters: list | None = None
+    # None without `--sinks`, or if the run ended early.
+    delivered: sink_checkers.Delivered | None = None
 
     def of_kind(self, *kinds):
         return (event for event in self.events if event["kind"] in kinds)
@@ -200,4 +202,4 @@ def applicable(evidence):
         found.append(replicas_are_identical)
     if evidence.available_within is not None:
         found.append(recovery_is_within_the_bound)
-    return found + transaction_checkers.applicable(evidence) + group_checkers.applicable(evidence)
+    return found + transaction_checkers.applicable(evidence) + group_checkers.applicable(evidence) + sink_checkers.applicable(evidence)

@@ -7,7 +7,7 @@ import random
 import struct
 import time
 
-from tests.chaos import checkers, faults, groups, pipeline, probes, processors, protection, registrations, writers
+from tests.chaos import checkers, faults, groups, pipeline, probes, processors, protection, registrations, sinks, writers
 from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, TOPIC, Connection, accepted
 from tests.chaos.consumers import CLIENT_SETTINGS, CommittedReader, Member
 from tests.chaos.history import History
@@ -56,7 +56,8 @@ class Experiment:
         self.view = view = probes.View(history)
         self.groups = groups.Groups(history, view, output) if options.all_groups else None
         self.replicated = list(REPLICATED)
-        shared = SETTINGS | (groups.SETTINGS if self.groups else {})
+        self.sinks = sinks.Sinks(history, output, options.seed) if options.sinks else None
+        shared = SETTINGS | (groups.SETTINGS if self.groups else {}) | (sinks.SETTINGS if self.sinks else {})
         settings, self.stranger = dict.fromkeys(NODE_IDS, shared), None
         if options.secure:
             protection.issue_certificates()
@@ -91,7 +92,7 @@ class Experiment:
             self._inject_faults()
             self._drain()
         finally:
-            for actor in filter(None, (*self.watchers, *self.clients, self.stranger, self.groups)):
+            for actor in filter(None, (*self.watchers, *self.clients, self.stranger, self.groups, self.sinks)):
                 actor.stopping = True
             for machine in self.machines:
                 machine.kill()
@@ -116,6 +117,8 @@ class Experiment:
             time.sleep(POLL_SECONDS)
 
     def _form(self):
+        if self.sinks:
+            self.sinks.start_servers()
         for machine in self.machines:
             machine.boot()
             machine.start()
@@ -130,6 +133,9 @@ class Experiment:
             self._wait("the share group is configured", groups.configure)
         self._wait("the group has offsets", self._commit_start)
         self._wait("the processors are deployed", lambda: processors.deploy(NODE_IDS[0]))
+        if self.sinks:
+            self._wait("the sinks are applied", lambda: self.sinks.deploy(NODE_IDS[0]))
+            self.sinks.start()
         self._wait("the schema registry has its topic", lambda: registrations.create_topic(NODE_IDS[0]))
 
     def _create_acls(self):
@@ -284,6 +290,10 @@ class Experiment:
         finally:
             # If the results never became complete, the checkers can say which are missing.
             self._read_committed()
+        if self.sinks:
+            node_id = self.survivors[0].id
+            self._wait("the sinks have no lag", lambda: self.sinks.unfinished(node_id))
+            self.evidence.delivered = self.sinks.delivered(node_id)
         self._wait("the replicas are identical", self._compare_replicas)
 
     def _drain_groups(self, logs):

@@ -7,6 +7,7 @@ import json
 
 from tests.chaos import checkers, pipeline
 from tests.chaos import group_checkers as groups
+from tests.chaos import sink_checkers as sinks
 from tests.chaos import transaction_checkers as transactions
 from tests.chaos.pipeline import BY_USER, COPIES, COUNTS, ORDERS, PAYMENTS, Record
 
@@ -103,7 +104,15 @@ def correct():
     output = {1: ["INFO ready"]}
     events.append(registered(1, 1, "a"))
     versions = {node_id: [("s", 1, 1, "a"), ("s", 2, 2, "b")] for node_id in (1, 2)}
-    return checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions, ["a:1"])
+    evidence = checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions, ["a:1"])
+    evidence.delivered = correct_sinks(committed)
+    return evidence
+
+
+def correct_sinks(committed):
+    requests = [(record.key, record.value) for record in committed[BY_USER, 0]]
+    lines = [(0, record.offset, json.loads(record.value)["id"]) for record in committed[ORDERS, 0]]
+    return sinks.Delivered(requests, len(requests), [line[2] for line in lines], lines[::-1], {"lake": len(lines)})
 
 
 def adding(added):
@@ -194,6 +203,14 @@ DAMAGE = [
     (transactions.enough_transactions_ran, without(name=f"{pipeline.COPIER}:1")),
     (transactions.enough_transactions_ran, without(outcome="unknown")),
     (transactions.enough_transactions_ran, lambda it: it.recoveries.extend([("kill", 1)] * 2)),
+    (sinks.the_receiver_gets_each_key_in_order, lambda evidence: evidence.delivered.requests.reverse()),
+    (sinks.the_receiver_gets_each_key_in_order, lambda evidence: evidence.delivered.requests.append(("bob", "aborted"))),
+    (sinks.the_table_has_each_record_once_and_in_order, lambda evidence: evidence.delivered.rows.pop()),
+    (sinks.the_table_has_each_record_once_and_in_order, lambda evidence: evidence.delivered.rows.append("w:2/0")),
+    (sinks.the_table_has_each_record_once_and_in_order, lambda evidence: evidence.delivered.rows.reverse()),
+    (sinks.the_files_have_each_record_once, lambda evidence: evidence.delivered.lines.pop()),
+    (sinks.the_files_have_each_record_once, lambda evidence: evidence.delivered.lines.append((0, 2, "w:1/0"))),
+    (sinks.the_sinks_count_each_record_once, lambda evidence: evidence.delivered.counts.update(lake=4)),
 ]
 
 

@@ -95,7 +95,7 @@ class _Server(http.server.ThreadingHTTPServer):
     request_queue_size = 1024
 
     def __init__(self, receiver: "Receiver") -> None:
-        super().__init__(("127.0.0.1", receiver.port), _Handler)
+        super().__init__((receiver.host, receiver.port), _Handler)
         self.receiver = receiver
         self.sockets: list[socket.socket] = []
 
@@ -113,10 +113,11 @@ class _Server(http.server.ThreadingHTTPServer):
 class Receiver:
     """It keeps its port and its requests while it is stopped."""
 
-    def __init__(self, tls: ssl.SSLContext | None = None) -> None:
+    def __init__(self, tls: ssl.SSLContext | None = None, host: str = "127.0.0.1") -> None:
         self.tls = tls
+        self.host = host
         self.port = claim_port()
-        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.port}"
+        self.url = f"{'https' if tls else 'http'}://{host}:{self.port}"
         self.requests: list[Request] = []
         self.answer: Answer = lambda _request: Response()
         self._server: _Server | None = None

@@ -1,4 +1,4 @@
-"""Runs PostgreSQL on loopback."""
+"""Runs PostgreSQL on loopback, or in a test's own network namespace."""
 
 import contextlib
 import json
@@ -13,7 +13,7 @@ from typing import Any
 
 from tests.harness.cluster import WAIT_SECONDS, claim_port, until
 
-ACCESS_RULES = "host all postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n"
+ACCESS_RULES = "host all postgres samenet trust\nhost all all samenet scram-sha-256\n"
 
 
 def postgres_programs() -> pathlib.Path:
@@ -29,10 +29,11 @@ def postgres_programs() -> pathlib.Path:
 class Postgres:
     """The user `postgres` needs no password. All others do."""
 
-    def __init__(self, directory: pathlib.Path) -> None:
+    def __init__(self, directory: pathlib.Path, host: str) -> None:
         self.directory = directory
+        self.host = host
         self.port = claim_port()
-        self.url = f"postgres://postgres@127.0.0.1:{self.port}/postgres?sslmode=disable"
+        self.url = f"postgres://postgres@{host}:{self.port}/postgres?sslmode=disable"
         self._process: subprocess.Popen[bytes] | None = None
         # PostgreSQL refuses to run as root. A change of user clears the signal for the parent's death, so setpriv sets it.
         self._launcher = ["setpriv", "--pdeathsig=QUIT"]
@@ -54,7 +55,7 @@ class Postgres:
             (data / "postgresql.auto.conf").write_text("ssl = on\n")
 
     def start(self) -> None:
-        command = [postgres_programs() / "postgres", "-D", "data", "-h", "127.0.0.1", "-p", str(self.port), "-k", ""]
+        command = [postgres_programs() / "postgres", "-D", "data", "-h", self.host, "-p", str(self.port), "-k", ""]
         with (self.directory / "log").open("a") as log:
             self._process = subprocess.Popen(
                 [*self._launcher, *command, "--wal_level=logical", "--fsync=off"], cwd=self.directory, stdout=log, stderr=log
@@ -91,16 +92,16 @@ class Postgres:
     def _psql(self, statements: str) -> subprocess.CompletedProcess[str]:
         command = [
             postgres_programs() / "psql", "--no-psqlrc", "--quiet", "--tuples-only", "--no-align", "--set=ON_ERROR_STOP=1",
-            "--host=127.0.0.1", f"--port={self.port}", "--username=postgres", "--dbname=postgres",
+            f"--host={self.host}", f"--port={self.port}", "--username=postgres", "--dbname=postgres",
         ]  # fmt: skip
         return subprocess.run(command, input=statements, capture_output=True, text=True, timeout=WAIT_SECONDS)
 
 
 @contextlib.contextmanager
-def postgres(certificate: tuple[str, str] | None = None) -> Iterator[Postgres]:
+def postgres(certificate: tuple[str, str] | None = None, host: str = "127.0.0.1") -> Iterator[Postgres]:
     """Yields a new server with logical replication. With the files of a certificate and its key, it offers TLS."""
     with tempfile.TemporaryDirectory(prefix="millstream-postgres-") as directory:
-        database = Postgres(pathlib.Path(directory))
+        database = Postgres(pathlib.Path(directory), host)
         database.create(certificate)
         try:
             database.start()

@@ -1,7 +1,6 @@
-"""Runs SeaweedFS on loopback, as a real S3 server that verifies signatures."""
+"""Runs SeaweedFS on loopback or in a test's own network namespace, as a real S3 server that verifies signatures."""
 
 import contextlib
-import dataclasses
 import json
 import os
 import pathlib
@@ -20,12 +19,38 @@ KEY_ID, SECRET_KEY = "tester", "secret-of-the-tester"
 DIRECTORY_MODE = 1 << 31
 
 
-@dataclasses.dataclass
 class SeaweedFs:
-    """Its methods use the filer, which needs no signature."""
+    """It keeps its ports and its files while it is stopped. Its methods use the filer, which needs no signature."""
 
-    endpoint: str
-    filer: str
+    def __init__(self, directory: pathlib.Path, host: str) -> None:
+        ports = {name: claim_port() for name in SERVERS}
+        self.port = ports["s3"]
+        self.endpoint = f"http://{host}:{self.port}"
+        self.filer = f"http://{host}:{ports['filer']}"
+        self.log_file = directory / "weed.log"
+        self._directory = directory
+        self._process: subprocess.Popen[bytes] | None = None
+        self._command = [
+            program(), "server", "-dir=.", f"-ip={host}", f"-ip.bind={host}", "-master.telemetry=false",
+            "-master.volumeSizeLimitMB=256", "-volume.max=40", "-s3", "-s3.port.iceberg=0",
+            f"-filer.localSocket={directory}/filer.sock", f"-s3.localSocket={directory}/s3.sock",
+            *(f"-{name}.port={port}" for name, port in ports.items()), *(f"-{name}.port.grpc={claim_port()}" for name in SERVERS),
+        ]  # fmt: skip
+
+    def start(self) -> None:
+        # It must see neither the user's own keys nor their settings.
+        environment = {"HOME": str(self._directory), "AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
+        with self.log_file.open("ab") as log:
+            self._process = subprocess.Popen(
+                self._command, cwd=self._directory, env=environment, stdout=log, stderr=log, preexec_fn=harness._die_with_parent
+            )
+        until(lambda: _answers(f"{self.endpoint}/healthz"), "SeaweedFS is ready")
+
+    def kill(self) -> None:
+        if self._process:
+            self._process.kill()
+            self._process.wait()
+            self._process = None
 
     def keys(self, name: str, url: str) -> dict[str, str]:
         """The keys of a connection."""
@@ -55,33 +80,18 @@ def program() -> str:
 
 
 @contextlib.contextmanager
-def seaweedfs(directory: pathlib.Path) -> Iterator[SeaweedFs]:
+def seaweedfs(directory: pathlib.Path, host: str = "127.0.0.1") -> Iterator[SeaweedFs]:
     """Yields a new server, which keeps its files in `directory`."""
     directory.mkdir()
-    ports = {name: claim_port() for name in SERVERS}
-    command = [
-        program(), "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
-        "-master.volumeSizeLimitMB=256", "-volume.max=40", "-s3", "-s3.port.iceberg=0",
-        f"-filer.localSocket={directory}/filer.sock", f"-s3.localSocket={directory}/s3.sock",
-        *(f"-{name}.port={port}" for name, port in ports.items()), *(f"-{name}.port.grpc={claim_port()}" for name in SERVERS),
-    ]  # fmt: skip
-    # It must see neither the user's own keys nor their settings.
-    environment = {"HOME": str(directory), "AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
-    store = SeaweedFs(f"http://127.0.0.1:{ports['s3']}", f"http://127.0.0.1:{ports['filer']}")
-
-    log_file = directory / "weed.log"
-    with (
-        log_file.open("wb") as log,
-        subprocess.Popen(command, cwd=directory, env=environment, stdout=log, stderr=log, preexec_fn=harness._die_with_parent) as process,
-    ):
-        try:
-            until(lambda: _answers(f"{store.endpoint}/healthz"), "SeaweedFS is ready")
-            yield store
-        except Exception as error:
-            error.add_note(f"-- end of the log of SeaweedFS:\n{log_file.read_text(errors='replace')[-2000:]}")
-            raise
-        finally:
-            process.kill()
+    store = SeaweedFs(directory, host)
+    try:
+        store.start()
+        yield store
+    except Exception as error:
+        error.add_note(f"-- end of the log of SeaweedFS:\n{store.log_file.read_text(errors='replace')[-2000:]}")
+        raise
+    finally:
+        store.kill()
 
 
 def _answers(url: str) -> bool:

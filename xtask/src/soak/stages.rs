@@ -129,6 +129,7 @@ const LONG: &[Stage] = &[
         "--available-within",
         "5",
     ]),
+    Stage::new("sink-chaos", 2 * HOUR, &["tests/chaos/run", "--sinks"]).with_defaults(&["--seconds", "1800"]),
     Stage::new("public-files", HOUR, &["tests/acceptance/public-files.py"]),
     Stage::new("fuzz", 4 * HOUR, &["tests/fuzz/run"]),
 ];
