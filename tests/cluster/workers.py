@@ -90,19 +90,22 @@ def tasks(worker, name):
 
 def committed(kafka, topic):
     """The records that another client reads with read_committed."""
+    return list(each_committed(kafka, topic))
+
+
+def each_committed(kafka, topic):
     settings = {"group.id": "reader", "enable.auto.commit": False, "enable.partition.eof": True}
     config = client_config(kafka.bootstrap, {"isolation.level": "read_committed", **settings})
     with contextlib.closing(Consumer(config)) as consumer:
-        unread, records = set(consumer.list_topics(topic, timeout=60).topics[topic].partitions), []
+        unread = set(consumer.list_topics(topic, timeout=60).topics[topic].partitions)
         consumer.assign([TopicPartition(topic, partition, 0) for partition in unread])
         while unread:
             message = consumer.poll(60)
             assert message is not None, f"partitions {unread} of {topic} do not end"
             if not message.error():
-                records.append(message)
+                yield message
             elif message.error().code() == KafkaError._PARTITION_EOF:
                 unread.discard(message.partition())
-        return records
 
 
 class Shop:

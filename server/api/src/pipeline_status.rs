@@ -119,6 +119,19 @@ pub struct PipelineStep {
     pub last_rejection: Option<String>,
     #[schema(required)]
     pub waiting: Option<StepWaiting>,
+    /// Only for a `delay`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schema(nullable = false)]
+    pub delayed: Option<StepDelayed>,
+}
+
+/// The records that wait in a `delay`. They do not count as lag.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct StepDelayed {
+    pub records: u64,
+    /// When the next one leaves. Null if none waits.
+    #[schema(required)]
+    pub next_due_ms: Option<i64>,
 }
 
 /// What the next window or timer of a step waits for.

@@ -46,7 +46,7 @@ pub struct ProcessorRecords {
     pub filtered: u64,
     /// A stream record of a join found no partner. A left or outer join has written it alone.
     pub unmatched: u64,
-    /// A stream record of a join may still find a partner.
+    /// A stream record of a join may still find a partner, or a record in a `delay` is not yet due.
     pub waiting: u64,
     /// It came too late for all its windows, or for any partner.
     pub late: u64,

@@ -202,6 +202,7 @@ impl Stage {
                 step.action,
                 Action::PrepareAggregate
                     | Action::PrepareDedupe(_)
+                    | Action::PrepareDelay(_)
                     | Action::PrepareJoin(_)
                     | Action::PrepareRows(_)
                     | Action::JoinedTable(_)

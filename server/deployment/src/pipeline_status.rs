@@ -67,6 +67,27 @@ pub struct StepStatus<'a> {
     pub counts: StepCounts,
     pub last_rejection: Option<&'a str>,
     pub waiting: Option<Waiting<'a>>,
+    /// Set for a `delay`.
+    pub delayed: Option<Delayed>,
+}
+
+/// The records that a `delay` holds. They are no lag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Delayed {
+    pub records: u64,
+    pub next_due_ms: Option<i64>,
+}
+
+impl Delayed {
+    #[must_use]
+    pub fn of(tasks: &[TaskStatus]) -> Self {
+        let counts = tasks.iter().map(|task| task.tally.counts.waiting);
+        let due_times = tasks.iter().filter_map(|task| task.stage.as_ref()?.next_due_ms);
+        Delayed {
+            records: counts.fold(0, u64::saturating_add),
+            next_due_ms: due_times.min(),
+        }
+    }
 }
 
 /// What the next window or timer of a step waits for.
@@ -108,7 +129,8 @@ impl PipelineStatus {
         let tasks = || self.stages.iter().flat_map(|stage| &stage.processor.tasks);
         let steps = self.steps();
         let joins = steps.iter().filter(|step| step.outline.kind == "join");
-        let counts: [(u64, &str); 5] = [
+        let delays = steps.iter().filter_map(|step| step.delayed);
+        let counts: [(u64, &str); 6] = [
             (steps.iter().map(|step| step.counts.late).sum(), "late"),
             (steps.iter().map(|step| step.counts.rejected).sum(), "rejected"),
             (tasks().map(|task| task.tally.counts.partly_late).sum(), "partly late"),
@@ -117,6 +139,7 @@ impl PipelineStatus {
                 tasks().map(|task| task.tally.counts.deleted_unread).sum(),
                 "deleted before they were read",
             ),
+            (delays.map(|delayed| delayed.records).sum(), "not yet due"),
         ];
 
         let found = counts.into_iter().filter(|(count, _)| *count > 0);
@@ -239,6 +262,7 @@ impl PipelineStatus {
             counts,
             last_rejection: rejecting.find_map(|stage| stage.last_rejection(index)),
             waiting: last.and_then(|stage| stage.waiting(index)),
+            delayed: last.and_then(|stage| stage.delayed(index)),
         }
     }
 }
@@ -351,6 +375,11 @@ impl StageStatus {
             let has_rejected = step_counts(task).iter().any(|it| it.index == index && it.rejected > 0);
             (is_own && has_rejected).then_some(reason)
         })
+    }
+
+    fn delayed(&self, index: u16) -> Option<Delayed> {
+        let is_delay = self.has_state_at(index) && self.stage()?.delays();
+        is_delay.then(|| Delayed::of(&self.processor.tasks))
     }
 
     fn waiting(&self, index: u16) -> Option<Waiting<'_>> {

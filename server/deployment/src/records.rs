@@ -342,7 +342,7 @@ impl Deployment {
             Some(StateAction::Dedupe { .. }) => vec![DEDUPE_STORE.to_owned()],
             Some(StateAction::GroupRows(_)) => vec![GROUPS_STORE.to_owned()],
             Some(StateAction::JoinRows(_)) => vec![RIGHT_STORE.to_owned()],
-            Some(StateAction::Sort { .. }) => Vec::new(),
+            Some(StateAction::Sort { .. } | StateAction::Delay) => Vec::new(),
             _ => self.operation.stores(module),
         }
     }

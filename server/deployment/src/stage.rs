@@ -31,6 +31,8 @@ pub const DEDUPE_STORE: &str = "kept";
 pub const GROUPS_STORE: &str = "groups";
 /// The header that holds a record's own key while its id is the key.
 pub const DEDUPE_KEY_HEADER: &str = "dedupe.key";
+/// The header that holds a record's due time on its way to `delay`, as a big-endian i64 of milliseconds.
+pub const DUE_TIME_HEADER: &str = "delay.until";
 /// Begins the reason to reject a record for its event time, which belongs to no step.
 pub const TIME_BLAME: &str = "time: ";
 /// The same for a record that its serde or its schema cannot decode.
@@ -162,6 +164,8 @@ pub enum Action {
     PrepareAggregate,
     /// Added before `dedupe`. It makes the id the key, and puts the record's own key into a header until after that step.
     PrepareDedupe(Template),
+    /// Added before `delay`, with its `until`. It adds the header [`DUE_TIME_HEADER`].
+    PrepareDelay(String),
     /// Added on each side of a join. It sets the key if it has an expression, and rejects records without one.
     PrepareJoin(Option<Template>),
     /// The later steps take each record for the new value of a row. See [`crate::table`].
@@ -257,6 +261,8 @@ pub enum StateAction {
     Sort {
         grace_ms: i64,
     },
+    /// Holds each record until the wall clock reaches the time that [`Action::PrepareDelay`] has given it.
+    Delay,
     /// Adds the right side's value to the left side's as this field.
     Join {
         field: String,
@@ -299,6 +305,13 @@ impl Stage {
         self.state
             .as_ref()
             .is_some_and(|it| matches!(it.action, StateAction::Dedupe { .. }))
+    }
+
+    #[must_use]
+    pub fn delays(&self) -> bool {
+        self.state
+            .as_ref()
+            .is_some_and(|state| state.action == StateAction::Delay)
     }
 
     /// Whether the plugin of its step with state takes [typed keys](crate::typed_keys) as they are. Those of `dedupe` are its ids.
@@ -379,6 +392,7 @@ impl Action {
             Action::Table { .. } => "table",
             Action::PrepareAggregate | Action::PrepareRows(None) => "aggregate",
             Action::PrepareDedupe(_) => "dedupe",
+            Action::PrepareDelay(_) => "delay",
             Action::PrepareJoin(_) | Action::PrepareRows(Some(_)) | Action::JoinedTable(_) => "join",
         }
     }
@@ -395,6 +409,7 @@ impl StateStep {
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
             StateAction::Sort { .. } => "sort",
+            StateAction::Delay => "delay",
             StateAction::Join { .. } | StateAction::JoinRows(_) | StateAction::CompleteRows { is_joined: true } => {
                 "join"
             }
@@ -525,6 +540,9 @@ pub struct StageProgress {
     pub owed_time_ms: Option<i64>,
     /// The stream time that the task will move to once the processors upstream have caught up, or its writers prove to be silent.
     pub withheld_time_ms: Option<i64>,
+    /// When the next record leaves a `delay`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_due_ms: Option<i64>,
     /// False in the reports of release 0.3.0, which ignores a [request](crate::closing) for that.
     pub can_close_windows: bool,
 }

@@ -151,6 +151,8 @@ pub struct EventTime {
     pub time: Timestamp,
     /// Whether it was a number that only its 10 digits show to be seconds.
     pub is_read_as_seconds: bool,
+    /// Whether it had a fraction of a millisecond, which `time` lacks.
+    pub is_rounded_down: bool,
 }
 
 /// Reads an event time. `other_forms` gives the milliseconds of texts that are not RFC 3339.
@@ -162,11 +164,14 @@ pub(crate) fn event_time(value: &Value<'_>, other_forms: fn(&str) -> Option<i64>
         _ => None,
     };
 
-    let time_ms = match (number, value) {
+    let of_nanos = |nanos: i128| (millis(nanos), nanos % MILLISECOND != 0);
+    let (time_ms, is_rounded_down) = match (number, value) {
         (Some(number), _) => unix_millis(number)?,
-        (_, Value::Timestamp(nanos)) => millis(*nanos),
+        (_, Value::Timestamp(nanos)) => of_nanos(*nanos),
         (_, Value::Text(text)) => {
-            let parsed = parse_timestamp(text).map(millis).or_else(|| other_forms(text));
+            let parsed = parse_timestamp(text)
+                .map(of_nanos)
+                .or_else(|| Some((other_forms(text)?, false)));
             parsed.ok_or_else(|| not_a_time(text))?
         }
         (_, other) => return Err(other.mismatch("the result", "a timestamp, RFC 3339 text or a Unix time")),
@@ -178,6 +183,7 @@ pub(crate) fn event_time(value: &Value<'_>, other_forms: fn(&str) -> Option<i64>
     Ok(EventTime {
         time: Timestamp::from_millis(time_ms),
         is_read_as_seconds: number.is_some_and(|number| number.order() == SECONDS_DIGITS),
+        is_rounded_down,
     })
 }
 
@@ -189,20 +195,25 @@ pub(crate) fn not_a_time(text: &str) -> Error {
 }
 
 /// As for a processor, 10 digits are seconds, 16 are microseconds and 19 are nanoseconds. Other numbers are milliseconds.
-fn unix_millis(number: Number) -> Result<i64, Error> {
+/// Also returns whether a fraction is left over.
+fn unix_millis(number: Number) -> Result<(i64, bool), Error> {
     let places = match number.order() {
-        _ if number.digits < 0 => return Ok(-1),
+        _ if number.digits < 0 => return Ok((-1, false)),
         SECONDS_DIGITS => 3,
         16 => -3,
         19 => -6,
         _ => 0,
     };
 
-    let whole = number.shifted(places).rounded(0, Rounding::Down).integer();
-    whole.filter(|time_ms| *time_ms <= rfc3339::MILLIS_MAX).ok_or_else(|| {
-        Error::new(format!(
-            "{} is too large for milliseconds since 1970; name its unit, as in timestamp(NUMBER, \"ns\")",
-            number.text()
-        ))
-    })
+    let exact = number.shifted(places);
+    let whole = exact.rounded(0, Rounding::Down);
+    let time_ms = whole.integer().filter(|time_ms| *time_ms <= rfc3339::MILLIS_MAX);
+    time_ms
+        .map(|time_ms| (time_ms, whole.compare(exact).is_ne()))
+        .ok_or_else(|| {
+            Error::new(format!(
+                "{} is too large for milliseconds since 1970; name its unit, as in timestamp(NUMBER, \"ns\")",
+                number.text()
+            ))
+        })
 }

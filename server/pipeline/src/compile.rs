@@ -43,14 +43,17 @@ pub struct Compiled {
 
 impl Compiled {
     /// Whether several tasks of this stage would put the records of a key out of order. `dedupe` spreads them by their ids, and only a
-    /// later step with state would sort them again.
+    /// later step with state would sort them again. A `delay` does not.
     #[must_use]
     pub fn needs_one_task(&self, stage: &Deployment) -> bool {
         let mut writers = self.stages.iter().filter(|(_, it)| it.output == stage.input);
         let last_step = writers.find_map(|(_, it)| it.stage.as_ref()?.steps().last());
         let by_key = Template::Expression("key".to_owned());
         let spreads_keys = last_step.is_some_and(|it| matches!(&it.action, Action::PrepareDedupe(id) if *id != by_key));
-        spreads_keys && !self.repartition_topics.contains(&stage.output)
+
+        let mut readers = self.stages.iter().filter(|(_, reader)| reader.input == stage.output);
+        let feeds_delay = readers.any(|(_, reader)| reader.stage.as_ref().is_some_and(Stage::delays));
+        spreads_keys && (feeds_delay || !self.repartition_topics.contains(&stage.output))
     }
 }
 
@@ -152,6 +155,14 @@ impl Compiler<'_> {
                 State::new(StateAction::Dedupe { within_ms: *within_ms }, Operation::default())
             }
             Body::Sort { grace_ms } => State::new(StateAction::Sort { grace_ms: *grace_ms }, Operation::default()),
+            Body::Delay { until } => {
+                self.open.push(index, Action::PrepareDelay(until.clone()));
+                State {
+                    // A record that is due must not wait for the event time of another partition.
+                    order: Order::Arrival,
+                    ..State::new(StateAction::Delay, Operation::default())
+                }
+            }
             Body::Aggregate { operation, aggregator } => {
                 self.open.push(index, Action::PrepareAggregate);
                 State::of_aggregate(operation, aggregator)
@@ -173,11 +184,12 @@ impl Compiler<'_> {
     fn add_state(&mut self, index: u16, name: &str, is_script: bool, state: State<'_>) {
         let pipeline = self.pipeline;
         if self.open.stage.state.is_none() {
-            let grace_ms = match state.action {
-                StateAction::Sort { grace_ms } => grace_ms,
-                _ => state.operation.grace_ms(),
+            self.open.deployment.max_future_ms = match state.action {
+                // No window can close too early, and the event time may well be the due time.
+                StateAction::Delay if matches!(pipeline.max_future, MaxFuture::Default) => None,
+                StateAction::Sort { grace_ms } => max_future_ms(pipeline, grace_ms),
+                _ => max_future_ms(pipeline, state.operation.grace_ms()),
             };
-            self.open.deployment.max_future_ms = max_future_ms(pipeline, grace_ms);
         }
         if self.needs_repartition {
             self.repartition(name, state.order, state.right);

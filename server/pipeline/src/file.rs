@@ -105,7 +105,7 @@ pub struct StepInfo {
     /// The position in `steps`, from 0.
     pub index: u16,
     pub kind: &'static str,
-    /// Set for `aggregate`, `dedupe`, `join`, `script`, `sort`, `table` and `wasm`.
+    /// Set for `aggregate`, `dedupe`, `delay`, `join`, `script`, `sort`, `table` and `wasm`.
     pub name: Option<String>,
     pub line: usize,
     pub summary: String,

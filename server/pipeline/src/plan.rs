@@ -119,10 +119,16 @@ impl Findings {
             self.changes.extend(time);
             return;
         }
-        for cause in from.iter().chain(&time) {
+        if let Some(cause) = from {
             for state in &old.states {
-                self.lose(state.name(), cause);
+                self.lose(state.name(), &cause);
             }
+        }
+        if let Some(cause) = time {
+            for state in old.states.iter().filter(|state| !state.is_delay()) {
+                self.lose(state.name(), &cause);
+            }
+            self.changes.push(cause);
         }
     }
 
@@ -149,7 +155,9 @@ impl Findings {
             self.lose(name, cause);
             return;
         }
-        let key = expression_change("the `key` before it", &old.keys(), &new.keys());
+        // A `delay` never compares its records, so each can keep the key and the due time that it has.
+        let is_by_key = !old.is_delay();
+        let key = expression_change("the `key` before it", &old.keys(), &new.keys()).filter(|_| is_by_key);
         let topology = match (old.is_repartitioned, new.is_repartitioned) {
             (false, true) => Some("a step before it now makes its records move to other partitions".to_owned()),
             (true, false) => Some("its records no longer move to other partitions before it".to_owned()),
@@ -166,7 +174,8 @@ impl Findings {
                 },
                 &old.id,
                 &new.id,
-            ),
+            )
+            .filter(|_| is_by_key),
             expression_change("its `key`", &old.right_key, &new.right_key),
             change(
                 "its `format`",
@@ -256,6 +265,11 @@ impl Findings {
                 self.changes.extend(
                     text.map(|text| text + "; waiting records stay, and a time that is already late stays late"),
                 );
+            }
+            (StateAction::Delay, StateAction::Delay) => {
+                let text = expression_change(&format!("`until` of step {name}"), &old.id, &new.id);
+                self.changes
+                    .extend(text.map(|text| text + "; waiting records keep their due times"));
             }
             (StateAction::Join { field: before }, StateAction::Join { field: after }) => {
                 self.changes

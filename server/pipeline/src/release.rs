@@ -50,6 +50,7 @@ fn of_action(action: &Action) -> Option<String> {
         Action::Set(fields) => fields.iter().find_map(|(_, template)| of_template(template)),
         Action::Route(branches) => branches.iter().find_map(|branch| of_expression(&branch.when, "")),
         Action::Remove(_) | Action::Wasm { .. } | Action::PrepareAggregate | Action::PrepareJoin(None) => None,
+        Action::PrepareDelay(_) => Some("the step `delay`".to_owned()),
         other => Some(format!("this form of the step `{}`", other.kind())),
     }
 }
@@ -151,6 +152,7 @@ mod tests {
             ),
             ("set: { a.b: 1 }".to_owned(), "this form of the step `set`"),
             ("sort: { grace: 1s }".to_owned(), "step sort"),
+            ("delay: { until: timestamp }".to_owned(), "the step `delay`"),
             ("table: {}".to_owned(), "this form of the step `table`"),
             (
                 "lookup: { topic: other, format: debezium, key: key, as: other }".to_owned(),

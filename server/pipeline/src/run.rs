@@ -94,7 +94,7 @@ pub fn steps(stage: &Stage, input: &TopicName, resources: &mut dyn Resources) ->
     let after = List {
         time: None,
         steps: &stage.after,
-        decodes: stage.dedupes(),
+        decodes: stage.dedupes() || stage.delays(),
         ends_pipeline: is_last,
         begins_in_table: stage.has_rows_in_state(),
     };
@@ -141,10 +141,11 @@ impl List<'_> {
         Ok(Some(Box::new(chain.decoding(decoder, keeps_bytes))))
     }
 
-    /// Whether no later step looks at the values. `dedupe` passes them on as they are, and so does a table that is only written.
+    /// Whether no later step looks at the values. `dedupe` and `delay` pass them on as they are, and so does a table that is
+    /// only written.
     fn keeps_bytes(&self) -> bool {
         match self.steps.last().map(|step| &step.action) {
-            Some(Action::PrepareDedupe(_)) => true,
+            Some(Action::PrepareDedupe(_) | Action::PrepareDelay(_)) => true,
             Some(Action::PrepareRows(_) | Action::PrepareJoin(_)) => false,
             _ => self.ends_pipeline || self.steps.iter().any(|step| step.action.begins_table()),
         }
@@ -210,8 +211,8 @@ pub fn state_plugin(deployment: &Deployment) -> Result<Option<Plugin>, String> {
             join.clone(),
             has_typed_keys,
         )))),
-        // The task sorts by itself.
-        StateAction::Sort { .. } => Some(Plugin::None),
+        // The task holds these records by itself.
+        StateAction::Sort { .. } | StateAction::Delay => Some(Plugin::None),
         StateAction::Module => None,
     })
 }

@@ -362,8 +362,7 @@ impl Encoder {
     /// If the registry cannot be read.
     pub(crate) async fn changed_names(&self) -> Result<ChangedNames, String> {
         let registry = &self.inputs.registry;
-        let wanted = Vec::from_iter(self.input_subjects.iter().cloned().map(Wanted::Subject));
-        load(registry, &wanted).await?;
+        load_subjects(registry, &self.input_subjects).await?;
 
         let sources_of = |subject: &String| {
             let store = registry.store();
@@ -492,6 +491,12 @@ async fn load_pinned(registry: &Registry, pinned: &OutputSchema) -> Result<Optio
 
     let Some(source) = source else { return Ok(None) };
     parsed(source).await.map(Some).map_err(|error| error.to_string())
+}
+
+/// # Errors
+/// If the registry cannot be read.
+pub(crate) async fn load_subjects(registry: &Registry, subjects: &[String]) -> Result<(), String> {
+    load(registry, &Vec::from_iter(subjects.iter().cloned().map(Wanted::Subject))).await
 }
 
 async fn load(registry: &Registry, wanted: &[Wanted]) -> Result<(), String> {

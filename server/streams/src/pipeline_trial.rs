@@ -186,7 +186,7 @@ impl<'a> PipelineTrial<'a> {
         self.run()
     }
 
-    /// Ends the input: processes all records, closes all windows and emits what is outstanding. No record may follow.
+    /// Ends the input: processes all records, closes all windows and emits what is outstanding or delayed. No record may follow.
     ///
     /// # Errors
     /// See [`PipelineTrial::run`].
@@ -413,7 +413,8 @@ impl<'a> PipelineTrial<'a> {
         Ok(has_yielded)
     }
 
-    fn wall_clock(&self) -> Timestamp {
+    #[must_use]
+    pub fn wall_clock(&self) -> Timestamp {
         let elapsed_ms = i64::try_from(self.elapsed.as_millis()).unwrap_or(i64::MAX);
         Timestamp::from_millis(self.settings.now.millis().saturating_add(elapsed_ms).min(TIME_MS_MAX))
     }

@@ -26,6 +26,7 @@ mod cache;
 mod commit;
 mod counters;
 mod delay;
+mod delayer;
 mod effect;
 mod entries;
 mod entry_format;
@@ -48,6 +49,7 @@ mod step;
 mod stepwise;
 mod transform;
 mod upstream;
+mod waiting_rows;
 mod work;
 
 pub use counters::{Calls, Counters};

@@ -130,7 +130,7 @@ def the_recipes_for_pipelines_give_the_results_that_their_page_shows():
     with reader() as shell, Page("docs/reference/pipelines.md", shell) as page:
         with Page("docs/processing/recipes.md", shell) as recipes:
             names = pipeline_examples(recipes)
-        equal(13, len(names))
+        equal(14, len(names))
         shell.run(page.take("close-windows").replace("NAME", "visits"))
         equal([2, 1], [visit["pages"] for visit in values(read("visits"))])
         with Page("docs/processing/testing.md", shell) as testing:

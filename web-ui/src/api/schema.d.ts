@@ -4302,6 +4302,8 @@ export interface components {
          *     that are rejected for their time.
          */
         PipelineStep: {
+            /** @description Only for a `delay`. */
+            delayed?: components["schemas"]["StepDelayed"];
             /** Format: int64 */
             dropped: number;
             /**
@@ -4781,7 +4783,7 @@ export interface components {
             used: number;
             /**
              * Format: int64
-             * @description A stream record of a join may still find a partner.
+             * @description A stream record of a join may still find a partner, or a record in a `delay` is not yet due.
              */
             waiting: number;
             /** Format: int64 */
@@ -6079,6 +6081,16 @@ export interface components {
         /** @description The sources that the caller may describe, sorted by name. */
         Sources: {
             sources: components["schemas"]["SourceStatus"][];
+        };
+        /** @description The records that wait in a `delay`. They do not count as lag. */
+        StepDelayed: {
+            /**
+             * Format: int64
+             * @description When the next one leaves. Null if none waits.
+             */
+            next_due_ms: number | null;
+            /** Format: int64 */
+            records: number;
         };
         /** @description What the next window or timer of a step waits for. */
         StepWaiting: {

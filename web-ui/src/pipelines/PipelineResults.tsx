@@ -173,6 +173,7 @@ function KeysChart({ results, field, spansGaps }: { results: WindowResult[]; fie
 function reasonOf({ state, from, inputs = [from], steps }: Status, { emit }: Processor): string {
   if (state !== "running") return `The pipeline's state is “${state.replace("_", " ")}”.`;
   if ((steps[0]?.received ?? 0) === 0) return `No record of ${inputs.join(" or ")} has reached a step.`;
+  if (steps.some(({ delayed }) => delayed?.records)) return "A delayed record appears at its due time.";
   if (steps.some(({ kind, waiting }) => kind === "sort" && waiting)) return "A sorted record appears when its grace period has passed.";
   return `${emit === "final" ? "A result appears when its window closes. " : ""}The steps show where the records are.`;
 }

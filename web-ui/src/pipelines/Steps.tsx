@@ -153,7 +153,7 @@ function Lag({ stage }: { stage: Stage }) {
 }
 
 function StepBox({ pipeline, step, stateful, rejecters }: { pipeline: string; step: Step; stateful: string[]; rejecters: string[] }) {
-  const { kind, name, line, summary, processor, received, passed, waiting } = step;
+  const { kind, name, line, summary, processor, received, passed, waiting, delayed } = step;
   const hasState = KINDS_WITH_STATE.has(kind) || ((kind === "wasm" || kind === "script") && processor === `${pipeline}.${name ?? kind}`);
   const outcomes = OUTCOMES.filter((outcome) => step[outcome] > 0).map((outcome) => `, ${formatCount(step[outcome])} ${outcome}`);
   return (
@@ -177,6 +177,7 @@ function StepBox({ pipeline, step, stateful, rejecters }: { pipeline: string; st
         {formatCount(received)} in, {formatCount(passed)} out{outcomes.join("")}
       </p>
       {step.rejected > 0 && <Rejected step={step} rejecters={rejecters} />}
+      {delayed && <Delayed delayed={delayed} />}
       {waiting && <Waiting kind={kind} waiting={waiting} />}
       {waiting && <CloseWindowsButton />}
     </div>
@@ -200,6 +201,15 @@ function Rejected({ step: { rejected, last_rejection: reason }, rejecters }: { s
           Last rejection: <Reason text={reason} />
         </span>
       )}
+    </p>
+  );
+}
+
+function Delayed({ delayed: { records, next_due_ms: due } }: { delayed: NonNullable<Step["delayed"]> }) {
+  if (due === null) return null;
+  return (
+    <p className="quiet" data-delayed={records}>
+      {formatCount(records)} waiting. The next record is due at <Time millis={due} />.
     </p>
   );
 }

@@ -131,6 +131,17 @@ to: unique-orders
 `,
   },
   {
+    id: "delay",
+    title: "Delay records",
+    text: `# Passes each order on a day after it was written.
+from: orders
+steps:
+  - delay:
+      until: timestamp + duration("24h")
+to: orders-to-follow-up
+`,
+  },
+  {
     id: "alert",
     title: "Alert on a threshold",
     text: `# Reports customers with more than ten orders in five minutes.

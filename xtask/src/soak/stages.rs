@@ -90,6 +90,7 @@ const LONG: &[Stage] = &[
         "connections",
     ]),
     Stage::new("file-sinks", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "file_sinks"]),
+    Stage::new("delays", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "delays"]),
     Stage::new("tables", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "tables", "table_replays"]),
     Stage::new("nexmark", HOUR, &["tests/cluster/run"]).with_defaults(&["--jobs", "1", "nexmark"]),
     Stage::new("debezium", HOUR, &["tests/cluster/run", "change_capture"]),

@@ -1,7 +1,7 @@
 //! Formats plans, pipelines and their status.
 
 use api::pipeline_plans::{DeclaredTopic, PipelineAction, PipelinePlan, PlannedTopic};
-use api::pipeline_status::{PipelineStatus, PipelineStep, PipelineSummary, StepWaiting};
+use api::pipeline_status::{PipelineStatus, PipelineStep, PipelineSummary, StepDelayed, StepWaiting};
 use api::sinks::SinkPlan;
 use api::sources::SourcePlan;
 use model::rfc3339::utc;
@@ -243,6 +243,17 @@ fn step_notes(step: &PipelineStep) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(waiting) = &step.waiting {
         notes.push(format!("step {number} {}", awaited_time(waiting)));
+    }
+    if let Some(StepDelayed {
+        records,
+        next_due_ms: Some(due_ms),
+    }) = step.delayed
+    {
+        notes.push(format!(
+            "step {number} holds {}; the next is due at {}",
+            counted(records, "record"),
+            utc(due_ms)
+        ));
     }
     if let Some(reason) = &step.last_rejection {
         notes.push(format!("last rejection in step {number}: {}", one_line(reason)));

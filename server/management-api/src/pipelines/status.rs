@@ -1,7 +1,8 @@
 //! Routes to list pipelines and to get the status of one.
 
 use api::pipeline_status::{
-    PipelineFault, PipelineProcessor, PipelineStatus, PipelineStep, PipelineSummary, Pipelines, StepWaiting,
+    PipelineFault, PipelineProcessor, PipelineStatus, PipelineStep, PipelineSummary, Pipelines, StepDelayed,
+    StepWaiting,
 };
 use api::processor_status::{ProcessorState, TaskState};
 use axum::Json;
@@ -66,6 +67,10 @@ fn show_step(step: StepStatus<'_>) -> PipelineStep {
             topic: waiting.topic.to_string(),
             partition: waiting.partition,
             time_ms: waiting.time_ms,
+        }),
+        delayed: step.delayed.map(|delayed| StepDelayed {
+            records: delayed.records,
+            next_due_ms: delayed.next_due_ms,
         }),
     }
 }

@@ -28,6 +28,9 @@ impl Modules {
             .chain(pipeline.scripts().map(|script| script.name));
         let modules = Modules(paths.filter_map(|path| Some((path.to_owned(), find(path)?))).collect());
         let mut errors = rules::repeated_names(&pipeline.steps, &|step: &Step| modules.has_state(step));
+        errors.extend(rules::state_after_delay(&pipeline.steps, &|step: &Step| {
+            modules.has_state(step)
+        }));
         let (_, rows) = table::split(&pipeline.steps);
         let scripts = rows.iter().filter(|step| step.is_script() && modules.has_state(step));
         errors.extend(scripts.map(table::script_with_state));

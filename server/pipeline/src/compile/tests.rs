@@ -11,6 +11,7 @@ use crate::file::summary::of_action;
 use crate::file::{NAME_LENGTH_MAX, NESTING_MAX};
 
 const COUNT: &str = "- aggregate: { window: { type: tumbling, size: 1m }, emit: final, fields: { n: count() } }";
+const DELAY: &str = "- delay: { until: timestamp }";
 const DEDUPE: &str = "- dedupe: { by: value.id, within: 1h }";
 
 /// The modules of the tests, by their paths.
@@ -324,6 +325,11 @@ fn a_module_must_fit_its_step() {
             vec![aggregate("optionally-keyed, config: { time_field: a }")],
             Some("the pipeline's `time`"),
         ),
+        (
+            vec![DELAY.to_owned(), wasm("stores")],
+            Some("cannot follow the `delay`"),
+        ),
+        (vec![DELAY.to_owned(), wasm("plain")], None),
         (vec![wasm("stores"), wasm("stores")], Some("needs a `name`")),
         (vec![wasm("plain"), key()], None),
         (vec![wasm("stores"), key()], Some("offset")),

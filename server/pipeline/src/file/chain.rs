@@ -54,6 +54,9 @@ pub(crate) enum Body {
     Sort {
         grace_ms: i64,
     },
+    Delay {
+        until: String,
+    },
     Aggregate {
         operation: Operation,
         aggregator: Aggregator,

@@ -166,6 +166,7 @@ impl Pipeline {
             let (fields, is_whole) = match &step.body {
                 Body::Stateless(Action::Filter(_) | Action::Route(_) | Action::Key(_))
                 | Body::Dedupe { .. }
+                | Body::Delay { .. }
                 | Body::Table(None) => {
                     continue;
                 }
@@ -200,6 +201,7 @@ pub(crate) fn reads_key_json(action: &Action) -> bool {
     let mut read = Uses::default();
     match action {
         Action::PrepareDedupe(key) | Action::PrepareJoin(Some(key)) => add_template(key, &mut read),
+        Action::PrepareDelay(until) => add_source(until, &mut read),
         written => drop(add_step(&Body::Stateless(written.clone()), &mut read)),
     }
     read.has_key_json
@@ -218,6 +220,7 @@ fn add_step<'a>(body: &'a Body, read: &mut Uses) -> Option<Vec<&'a String>> {
         Body::Stateless(Action::Filter(condition) | Action::FilterWithoutTombstones(condition)) => {
             add_source(condition, read)
         }
+        Body::Delay { until } => add_source(until, read),
         Body::Stateless(Action::Route(branches)) => branches.iter().for_each(|it| add_source(&it.when, read)),
         Body::Stateless(Action::Key(template)) | Body::Dedupe { by: template, .. } => add_template(template, read),
         Body::Stateless(Action::Remove(_) | Action::RemovePaths(_)) | Body::Sort { .. } | Body::Table(None) => {}

@@ -15,6 +15,7 @@ use super::{Pipeline, ROUTES_MAX, table};
 
 pub(super) fn of_steps(steps: &[Step], guarantee: Option<Guarantee>) -> Vec<FileError> {
     let mut errors = repeated_names(steps, &Step::always_has_state);
+    errors.extend(state_after_delay(steps, &Step::always_has_state));
     errors.extend(table::errors(steps, guarantee));
 
     let (events, _) = table::split(steps);
@@ -41,6 +42,23 @@ pub(crate) fn repeated_names(steps: &[Step], has_state: &dyn Fn(&Step) -> bool) 
         });
     }
     errors
+}
+
+/// Records leave a `delay` by the clock and keep their event times, so a later step with state would find them late.
+pub(crate) fn state_after_delay(steps: &[Step], has_state: &dyn Fn(&Step) -> bool) -> Vec<FileError> {
+    let mut from_delay = steps.iter().skip_while(|step| !matches!(step.body, Body::Delay { .. }));
+    let Some(delay) = from_delay.next() else {
+        return Vec::new();
+    };
+
+    let refusal = |step: &Step| {
+        let message = format!(
+            "this {} has state, so it cannot follow the `delay` on line {}; move it before that step, or into another pipeline",
+            step.kind, delay.at.line
+        );
+        FileError::new(step.at, message)
+    };
+    from_delay.filter(|step| has_state(step)).map(refusal).collect()
 }
 
 /// An update replaces an earlier result. No step in between changes that, and an aggregate would add up both.
@@ -94,6 +112,7 @@ fn outdated_rows(steps: &[Step]) -> Vec<FileError> {
                 Body::Sort { .. } => {
                     "a late change of a row would be left out, and the row would keep its earlier value"
                 }
+                Body::Delay { .. } => "an earlier change of a row could overtake a later one",
                 Body::Wasm(_) if step.is_script() => {
                     "a row for which it returns nothing would keep its earlier value; use `map`, or run the script in another pipeline and return null to delete a row"
                 }
@@ -238,17 +257,19 @@ pub(super) fn warnings(pipeline: &Pipeline) -> Vec<String> {
             _ => {}
         }
     }
-    if pipeline
-        .steps
-        .iter()
-        .all(|step| matches!(step.body, Body::Stateless(_)))
-    {
+    let steps = || pipeline.steps.iter();
+    if steps().all(|step| matches!(step.body, Body::Stateless(_) | Body::Delay { .. })) {
+        let cause = if steps().any(Step::always_has_state) {
+            "`delay` goes by the clock"
+        } else {
+            "no step has state"
+        };
         let settings = [
             ("idle_after", !never_idles),
             ("late_topic", pipeline.late_topic.is_some()),
         ];
         for (name, _) in settings.into_iter().filter(|(_, is_set)| *is_set) {
-            warnings.push(format!("`{name}` has no effect, because no step has state"));
+            warnings.push(format!("`{name}` has no effect, because {cause}"));
         }
     }
     warnings

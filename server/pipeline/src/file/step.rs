@@ -16,6 +16,7 @@ use super::expressions::Role;
 use super::reader::{Fields, Reader};
 use super::script::{SCRIPT_PREFIX, unmarked_code};
 use super::{ROUTES_MAX, STEPS_MAX};
+use crate::duration::duration_ms;
 use crate::size::{shown_size, size_argument};
 use crate::yaml::{Entry, Node, Scalar, Value};
 
@@ -30,6 +31,7 @@ pub(super) const KINDS: &[&str] = &[
     "route",
     "dedupe",
     "sort",
+    "delay",
     "aggregate",
     "lookup",
     "join",
@@ -41,6 +43,7 @@ pub(super) const EXPLODE_FIELDS: &[&str] = &["items", "as"];
 pub(super) const ROUTE_FIELDS: &[&str] = &["when", "to"];
 pub(super) const DEDUPE_FIELDS: &[&str] = &["name", "by", "within"];
 pub(super) const SORT_FIELDS: &[&str] = &["name", "grace"];
+pub(super) const DELAY_FIELDS: &[&str] = &["name", "until"];
 pub(super) const AGGREGATE_FIELDS: &[&str] = &[
     "name",
     "window",
@@ -159,6 +162,7 @@ impl Reader<'_> {
         let body = match kind {
             "dedupe" => self.dedupe(node, &mut parts),
             "sort" => self.sort(node, &mut parts),
+            "delay" => self.delay(node, &mut parts),
             "aggregate" => self.aggregate(node, &mut parts),
             "join" => self.join(node, &mut parts),
             "table" => self.table(node, &mut parts),
@@ -254,6 +258,24 @@ impl Reader<'_> {
         let fields = self.named_fields(node, "`sort`", SORT_FIELDS, parts)?;
         let grace_ms = self.length(&fields, "grace")?;
         Some(Body::Sort { grace_ms })
+    }
+
+    fn delay(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {
+        let fields = self.named_fields(node, "`delay`", DELAY_FIELDS, parts)?;
+        let node = &self.required(&fields, "until")?.value;
+
+        let text = node.scalar().map_or("", |scalar| scalar.text.trim());
+        if text.ends_with(char::is_alphabetic) && duration_ms(text).is_some() {
+            let message = format!(
+                "`until` is a time, not a duration; write `timestamp + duration(\"{}\")`",
+                brief(text)
+            );
+            return self.fail(node.at, message);
+        }
+
+        let until = self.expression(node, Role::Computed);
+        self.scope.has_position = false;
+        Some(Body::Delay { until })
     }
 
     fn aggregate(&mut self, node: &Node, parts: &mut Parts) -> Option<Body> {

@@ -23,6 +23,7 @@ pub(super) fn of_step(step: &Step) -> String {
         Body::Wasm(module) => of_module(module),
         Body::Dedupe { by, within_ms } => format!("by {} within {}", of_template(by), shown(*within_ms)),
         Body::Sort { grace_ms } => format!("by event time, with grace {}", shown(*grace_ms)),
+        Body::Delay { until } => format!("until {until}"),
         Body::Aggregate { operation, aggregator } => {
             let results = match aggregator {
                 Aggregator::Fields(fields) => listed(fields.iter().map(|(name, _)| name.clone())),
@@ -89,6 +90,7 @@ pub(crate) fn of_action(action: &Action, routes: &[TopicName]) -> (&'static str,
         Action::Wasm { name, .. } => name.clone(),
         Action::PrepareAggregate => String::new(),
         Action::PrepareDedupe(id) => of_template(id),
+        Action::PrepareDelay(until) => until.clone(),
         Action::Table { format, .. } => of_table(*format),
         Action::PrepareJoin(key) | Action::PrepareRows(key) => key.as_ref().map(of_template).unwrap_or_default(),
     };

@@ -87,6 +87,11 @@ fn refusal(step: &Step) -> Option<String> {
         Body::Stateless(_) => return None,
         Body::Wasm(_) if step.is_script() => return None,
         Body::Wasm(_) => "a module can change the key of a row",
+        Body::Delay { .. } => {
+            let message = "`delay` cannot follow `table`, because an earlier change of a row could overtake a later one; to delay \
+                           the changes as events, use another pipeline that reads this one's output";
+            return Some(message.to_owned());
+        }
         Body::Table(_) => return Some("the records are already the rows of a table".to_owned()),
         Body::Aggregate { operation, aggregator } => {
             let message = match (&operation.window, operation.emit, aggregator) {

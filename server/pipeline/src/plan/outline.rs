@@ -34,7 +34,7 @@ pub(super) struct State<'a> {
     pub(super) is_repartitioned: bool,
     /// See [`Stage::keeps_keyless`].
     pub(super) keeps_keyless: bool,
-    /// `by` of a `dedupe`, or `on` of the join that these rows go to. Otherwise it is empty.
+    /// `by` of a `dedupe`, `until` of a `delay`, or `on` of the join that these rows go to. Otherwise it is empty.
     pub(super) id: String,
     /// Both are empty unless the step is a `join`.
     pub(super) right_key: String,
@@ -116,7 +116,7 @@ impl<'a> Outline<'a> {
         for action in actions {
             let (kind, text) = of_action(action, &self.last.extra_outputs);
             match action {
-                Action::PrepareDedupe(_) | Action::PrepareRows(_) => *id = text,
+                Action::PrepareDedupe(_) | Action::PrepareDelay(_) | Action::PrepareRows(_) => *id = text,
                 Action::PrepareAggregate | Action::PrepareJoin(_) => {}
                 _ => self.tail.push(Stateless { action, kind, text }),
             }
@@ -129,6 +129,10 @@ impl State<'_> {
         &self.step.name
     }
 
+    pub(super) fn is_delay(&self) -> bool {
+        self.step.action == StateAction::Delay
+    }
+
     pub(super) fn kind(&self) -> &'static str {
         match self.step.action {
             StateAction::Aggregate(_) => "an aggregate with fields",
@@ -137,6 +141,7 @@ impl State<'_> {
             StateAction::Module => "wasm",
             StateAction::Dedupe { .. } => "dedupe",
             StateAction::Sort { .. } => "sort",
+            StateAction::Delay => "delay",
             StateAction::Join { .. } => "join",
             StateAction::Rows(RowTarget::Output) => "a table that is written",
             StateAction::Rows(RowTarget::Aggregate) => "a table that is aggregated",

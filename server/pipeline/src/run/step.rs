@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use deployment::stage::{self, Action, Fate, FieldPath, RowFormat};
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
+use plugin::calendar::parse_millis;
 use schemas::debezium::EventError;
 use sha2::{Digest as _, Sha256};
 
@@ -53,6 +54,7 @@ enum Work {
     ReadDebezium,
     PrepareAggregate,
     PrepareDedupe(Template),
+    PrepareDelay(Expression),
     PrepareJoin(Option<Template>),
     /// For a side whose records give a result without a partner. They need no key.
     PrepareOuterJoin(Option<Template>),
@@ -78,6 +80,8 @@ pub(super) enum Effect<'a> {
     },
     /// The key by which `dedupe` gets the record. Its own key goes with it in a header.
     Id(Option<Cow<'a, [u8]>>),
+    /// When the record may leave a `delay`, in milliseconds.
+    DueTime(i64),
     /// Each replaces all headers of its name. One without a value only removes them.
     Headers(Vec<HeaderEdit<'a>>),
     /// The key and the row of a change event.
@@ -161,6 +165,7 @@ impl Compiled {
             }
             Action::PrepareAggregate => Work::PrepareAggregate,
             Action::PrepareDedupe(id) => Work::PrepareDedupe(Template::new(id)?),
+            Action::PrepareDelay(until) => Work::PrepareDelay(compile(until)?),
             Action::PrepareJoin(Some(key)) if key.is_key() && resources.has_typed_keys() => Work::PrepareJoin(None),
             Action::PrepareJoin(key) => Work::PrepareJoin(key.as_ref().map(Template::new).transpose()?),
             Action::Table { is_windowed, .. } => Work::Table {
@@ -301,6 +306,10 @@ impl Step {
             },
             Work::PrepareOuterJoin(None) => Effect::Pass,
             Work::PrepareOuterJoin(Some(template)) => key_effect(template, record, budget)?,
+            Work::PrepareDelay(until) => {
+                let due = until.time(record, budget, parse_millis)?;
+                Effect::DueTime(due.time.millis() + i64::from(due.is_rounded_down))
+            }
             Work::PrepareDedupe(template) => match id(template, record, budget) {
                 Ok(Some(id)) => Effect::Id(Some(Cow::Owned(id))),
                 // It is never dropped, so it needs no id.

@@ -3,6 +3,7 @@
 mod aggregates;
 mod closing;
 mod debezium;
+mod delays;
 mod inputs;
 mod lookups;
 mod naive;

@@ -13,7 +13,7 @@ use super::halt::Halt;
 use super::refused_rows;
 use super::rows::Step;
 use super::run::Job;
-use crate::schema_use::{Encoder, ReaderSchema, TopicSchemas};
+use crate::schema_use::{Encoder, ReaderSchema, TopicSchemas, load_subjects};
 
 impl Job {
     pub(super) fn schemas_of(&self, topic: &TopicName) -> TopicSchemas {
@@ -28,7 +28,7 @@ impl Job {
         schemas
     }
 
-    /// `dedupe` passes stored values through a repartition topic. Their ids belong to the context of the pipeline's input.
+    /// `dedupe` and `delay` pass stored values through a repartition topic. Their ids belong to the context of the pipeline's input.
     fn origin_of(&self, topic: &TopicName) -> TopicName {
         let stage = self
             .deployment
@@ -49,6 +49,12 @@ impl Job {
             // The state has keys that no row may bring again. The first row that has one reports a registry that cannot be read.
             if self.stage.decodes_keys && stage.state.is_some() {
                 let _ = self.schemas_of(&self.deployment.input).keys().load_subject().await;
+            }
+
+            // Waiting records keep their stored bytes, and can leave before any row has brought their schema again.
+            if stage.delays() && (!stage.after.is_empty() || self.deployment.output_schema.is_some()) {
+                let loaded = load_subjects(&self.parts.registry, &self.input_subjects()).await;
+                loaded.map_err(Halt::Again)?;
             }
         }
 

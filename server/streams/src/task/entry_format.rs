@@ -31,7 +31,7 @@ pub(super) enum Table {
     Left = 3,
     /// Like `Left`. With history: key, time.
     Right = 4,
-    /// Offset: the stream rows that wait for table updates, or the rows of a `sort`.
+    /// Offset: the stream rows that wait for table updates, or the rows of a `sort`. In a `delay`: due time, offset.
     Waiting = 5,
     /// No parts: the greatest event time of a table, or the floor of a `sort`.
     Time = 6,

@@ -241,7 +241,11 @@ impl TaskOptions {
 
     /// Whether it calls a transform, which may set timers.
     pub(crate) fn runs_transform(&self) -> bool {
-        self.definition == Definition::Transform && self.sort_grace_ms().is_none()
+        self.definition == Definition::Transform && self.sort_grace_ms().is_none() && !self.delays()
+    }
+
+    pub(crate) fn delays(&self) -> bool {
+        self.state_action() == Some(&StateAction::Delay)
     }
 
     /// Whether the step with state is a `script`, whose timers only delete state.
@@ -282,6 +286,7 @@ impl TaskOptions {
             Some(
                 StateAction::Dedupe { .. }
                 | StateAction::Sort { .. }
+                | StateAction::Delay
                 | StateAction::Rows(_)
                 | StateAction::CompleteRows { .. }
                 | StateAction::GroupRows(_)

@@ -11,6 +11,7 @@ use super::aligned::Aggregation;
 use super::busy_keys::BusyKeys;
 use super::cache::Cache;
 use super::commit::Uncommitted;
+use super::delayer::Delayer;
 use super::entries::Entries;
 use super::entry_format::Stored;
 use super::idle::Idle;
@@ -231,6 +232,9 @@ impl Restoration {
 fn operator(core: Core, plugin: Plugin) -> Option<Box<dyn Operator>> {
     if let Some(grace_ms) = core.options.sort_grace_ms() {
         return Some(Box::new(Sorter::new(core, grace_ms)));
+    }
+    if core.options.delays() {
+        return Some(Box::new(Delayer::new(core)));
     }
 
     let has_no_state = core.stage.as_deref().is_some_and(|stage| !stage.has_state());

@@ -1,10 +1,9 @@
 //! The step `sort`. A row waits until stream time reaches its event time plus the grace period, and a row that is further behind is late.
 //!
 //! ```text
-//! Waiting | sequence number    ──►   time: its timestamp; value: key, value, then the name and the value of each header
+//! Waiting | sequence number    ──►   the row, as in [`waiting_rows`]
 //! Time                         ──►   time: the floor; value: the grace period, i64
 //! ```
-//! The key, the value and the headers of a waiting row are stored as [`parts`].
 //!
 //! Invariants:
 //! - Each waiting row has a timer at its event time. Rows therefore leave by event time and then in the order in which they came,
@@ -14,22 +13,18 @@
 use bytes::{Buf, Bytes};
 use model::{Offset, Timestamp};
 use plugin::state::{Clock, StatePage, StateQuery};
-use plugin::{Batch, Header, OutputRow, Row};
+use plugin::{Batch, Row};
 
 use super::entry_format::{Key, Stored, Table};
 use super::operator::{Core, Operator};
 use super::outcome::Outcome;
 use super::setback::{Halt, Setback};
 use super::step::Step;
-use super::work::Remedy;
-use super::{DeadLetter, DeadLetterSource, QueryError, Refused, ResultRow};
+use super::waiting_rows::{self, Due, ROW_OVERHEAD_BYTES, encode};
+use super::{QueryError, Refused};
 use crate::changelog::ChangelogError;
-use crate::parts;
 use crate::store::StoreError;
 use crate::window::TIME_MS_MAX;
-
-/// More than a row needs in the changelog beside its parts, with its timer.
-const ROW_OVERHEAD_BYTES: usize = 128;
 
 pub(super) struct Sorter {
     core: Core,
@@ -134,7 +129,10 @@ impl Sorter {
         Ok(Some(Admitted {
             sequence: row.offset(),
             time_ms,
-            stored: Stored::new(timestamp.millis().clamp(0, TIME_MS_MAX), Some(encode(row))),
+            stored: Stored::new(
+                timestamp.millis().clamp(0, TIME_MS_MAX),
+                Some(encode(row, row.headers())),
+            ),
         }))
     }
 
@@ -146,57 +144,6 @@ impl Sorter {
     ) -> Result<Option<Timestamp>, StoreError> {
         let of_call = earlier.iter().map(|row| Timestamp::from_millis(row.time_ms)).max();
         Ok(stream_time.max(of_call).max(self.core.entries.last_event_timer()?))
-    }
-
-    /// Takes up to `limit` due rows out of the state.
-    fn take_due(&mut self, until: Timestamp, limit: usize) -> Result<Vec<ResultRow>, StoreError> {
-        let limits = &self.core.options.limits;
-        let entries = &mut self.core.entries;
-        let mut results = Vec::new();
-        let mut size_bytes = 0;
-
-        while results.len() < limit
-            && (results.is_empty() || size_bytes < limits.call_state_bytes())
-            && let Some((time, key)) = entries.first_timer(Clock::EventTime, until)?
-        {
-            let stored = entries.get(&key)?.ok_or(ChangelogError::Length(0))?;
-            entries.cancel_timer(Clock::EventTime, time.millis(), &key);
-            entries.remove(&key);
-            size_bytes += stored.size_bytes() + ROW_OVERHEAD_BYTES;
-
-            let row = decode(stored.value.unwrap_or_default())?;
-            results.push(ResultRow {
-                // The next stage then gets the row at its event time.
-                due: Some(Timestamp::from_millis(time.millis() + self.grace_ms)),
-                ..ResultRow::of(row, Timestamp::from_millis(stored.time))
-            });
-        }
-        Ok(results)
-    }
-
-    /// Makes dead letters of rows that the later steps cannot take.
-    fn give_up_results(&self, results: Vec<ResultRow>, reason: &str) -> Outcome {
-        let mut outcome = self.core.outcome();
-        for result in results {
-            outcome.bury(DeadLetter {
-                input: 0,
-                source: DeadLetterSource::Result(None),
-                key: result.key,
-                value: result.value,
-                headers: result.headers,
-                timestamp: result.timestamp,
-                reason: reason.to_owned(),
-            });
-        }
-        outcome
-    }
-
-    fn emit(&mut self, results: Vec<ResultRow>) -> Result<Outcome, Setback> {
-        let mut outcome = self.core.outcome();
-        outcome.results = results;
-        self.core.calls.guest_calls += 1;
-        self.core.finish_results(&mut outcome)?;
-        Ok(outcome)
     }
 }
 
@@ -222,19 +169,15 @@ impl Operator for Sorter {
         let mut count = 0;
 
         for row in rows.rows() {
-            let row_bytes = encoded_bytes(&row) + ROW_OVERHEAD_BYTES;
+            let row_bytes = waiting_rows::size_bytes(&row);
             if count > 0 && size_bytes + row_bytes > limits.call_state_bytes() {
                 break;
             }
             size_bytes += row_bytes;
             count += 1;
 
-            if row_bytes > limits.pane_bytes {
-                let limit = limits.pane_bytes;
-                outcome.give_up(
-                    &row,
-                    format!("the record needs {row_bytes} bytes to wait, the limit is {limit}"),
-                );
+            if let Some(reason) = waiting_rows::size_rejection(row_bytes, limits) {
+                outcome.give_up(&row, reason);
                 continue;
             }
             let waiting = self.admit(&row, &admitted, &mut outcome)?;
@@ -262,40 +205,17 @@ impl Operator for Sorter {
             return Ok(());
         };
 
-        let most = self.core.options.limits.firings_per_call.max(1);
-        let mut limit = most;
-        let mut is_repeated = false;
-        let mut given_up: Option<String> = None;
-
-        while self.core.entries.first_timer(Clock::EventTime, until)?.is_some() {
-            if given_up.is_none() && self.core.is_step_full(step) {
-                return Err(Halt::Yield);
-            }
-            self.core.make_room(self.core.options.limits.call_state_bytes(), step);
-            self.core.entries.begin_call();
-
-            let results = self.take_due(until, limit);
-            let results = results.inspect_err(|_| self.core.entries.roll_back())?;
-            let count = results.len();
-            let emitted = match given_up.take() {
-                Some(reason) => Ok(self.give_up_results(results, &reason)),
-                None => self.emit(results),
-            };
-
-            match emitted.inspect_err(|_| self.core.entries.roll_back()) {
-                Ok(outcome) => {
-                    self.core.settle(outcome, step);
-                    step.has_progressed = true;
-                    (limit, is_repeated) = (most.min(2 * limit), false);
-                }
-                Err(setback) => match self.core.remedy(setback, count, is_repeated, step)? {
-                    Remedy::Split => limit = count.div_ceil(2),
-                    Remedy::Repeat => (limit, is_repeated) = (1, true),
-                    Remedy::GiveUp(reason) => (limit, given_up) = (1, Some(reason)),
-                },
-            }
-        }
-        Ok(())
+        // The next stage then gets each row at its event time.
+        let delay_ms = Some(self.grace_ms);
+        waiting_rows::release(
+            &mut self.core,
+            Due {
+                clock: Clock::EventTime,
+                until,
+                delay_ms,
+            },
+            step,
+        )
     }
 
     fn next_close(&mut self) -> Result<Option<Timestamp>, StoreError> {
@@ -308,71 +228,5 @@ impl Operator for Sorter {
 
     fn entries(&mut self, query: &StateQuery) -> Result<StatePage, QueryError> {
         Err(QueryError::UnknownStore(query.store.clone()))
-    }
-}
-
-fn parts_of<'a>(row: &Row<'a>) -> impl Iterator<Item = Option<&'a [u8]>> {
-    let headers = row.headers().flat_map(|(name, value)| [Some(name), value]);
-    [row.key(), row.value()].into_iter().chain(headers)
-}
-
-fn encoded_bytes(row: &Row<'_>) -> usize {
-    parts_of(row)
-        .map(|part| size_of::<u32>() + part.map_or(0, <[u8]>::len))
-        .sum()
-}
-
-fn encode(row: &Row<'_>) -> Bytes {
-    let mut bytes = Vec::with_capacity(encoded_bytes(row));
-    for part in parts_of(row) {
-        parts::put(part, &mut bytes);
-    }
-    bytes.into()
-}
-
-fn decode(mut bytes: Bytes) -> Result<OutputRow, ChangelogError> {
-    let mut row = OutputRow {
-        key: parts::take(&mut bytes)?,
-        value: parts::take(&mut bytes)?,
-        ..OutputRow::default()
-    };
-
-    while !bytes.is_empty() {
-        let name = parts::take(&mut bytes)?.unwrap_or_default();
-        row.headers.push(Header {
-            name: plugin::error::lossy(&name).into_owned().into(),
-            value: parts::take(&mut bytes)?,
-        });
-    }
-    Ok(row)
-}
-
-#[cfg(test)]
-mod tests {
-    use model::PartitionIndex;
-    use plugin::BatchBuilder;
-
-    use super::*;
-
-    /// This format is persisted.
-    #[test]
-    fn the_bytes_of_a_waiting_row_stay_and_damaged_ones_are_refused() {
-        let mut builder = BatchBuilder::new(0, PartitionIndex::new(0), Offset::ZERO);
-        let headers = [(&b"h"[..], Some(&b""[..]))].into_iter();
-        let time = Timestamp::from_millis(1);
-        builder.push(Offset::ZERO, time, None, Some(b"v"), headers).unwrap();
-
-        let bytes = encode(&builder.finish().row(0));
-        assert_eq!(bytes, &b"\xff\xff\xff\xff\0\0\0\x01v\0\0\0\x01h\0\0\0\0"[..]);
-
-        let row = decode(bytes.clone()).unwrap();
-        assert_eq!((row.key, row.value), (None, Some("v".into())));
-        assert_eq!(
-            (&*row.headers[0].name, &row.headers[0].value),
-            ("h", &Some(Bytes::new()))
-        );
-
-        let readable = (0..bytes.len()).filter(|length| decode(bytes.slice(..*length)).is_ok());
-        assert_eq!(Vec::from_iter(readable), [9]);
     }
 }

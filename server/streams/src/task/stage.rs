@@ -154,6 +154,11 @@ impl Staging {
         self.counts.state.is_some()
     }
 
+    /// Whether the input has [ended](super::Task::end_input), and the operator has had all its rows.
+    pub(super) fn has_ended(&self) -> bool {
+        self.last_time.is_some()
+    }
+
     pub(super) fn reads_topic(&self) -> bool {
         matches!(self.front, Front::Topic(_))
     }
@@ -257,6 +262,7 @@ impl Staging {
             awaits_table: false,
             awaits_replay_of: None,
             owed_time_ms: None,
+            next_due_ms: None,
             can_close_windows: true,
             withheld_time_ms: withheld.filter(|time| Some(*time) > stream_time).map(Timestamp::millis),
         }

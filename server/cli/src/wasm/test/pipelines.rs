@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bytes::Bytes;
-use deployment::stage::{Order, Source};
+use deployment::stage::{Order, Source, Stage};
 use model::{PartitionIndex, Timestamp, TopicName};
 use pipeline::compile::Compiled;
 use pipeline::trial::{Environment, TopicRecord, TrialSettings, opened};
@@ -100,7 +100,7 @@ impl Runner {
             Some(Arc::new(registry::MemoryCatalog::default())),
         );
         let mut settings = TrialSettings {
-            now: Timestamp::from_millis(now_ms()),
+            now: Timestamp::from_millis(if has_delay(compiled) { 0 } else { now_ms() }),
             ..TrialSettings::default()
         };
         // A node stores accumulators wherever a call ends, so each record must find a stored one.
@@ -121,6 +121,10 @@ impl Runner {
         trial.wait(Duration::from_millis(step.wait_ms.unsigned_abs()))?;
         for row in &step.send {
             let (topic, record) = (&self.compiled.inputs[row.topic as usize], sent(row));
+            if has_delay(&self.compiled) && record.timestamp > trial.wall_clock() {
+                let ahead_ms = record.timestamp.millis().abs_diff(trial.wall_clock().millis());
+                trial.wait(Duration::from_millis(ahead_ms))?;
+            }
             self.environment.put(topic, PartitionIndex::new(0), &record);
             if stages.iter().any(|(_, it)| it.input == *topic) {
                 trial.push(topic, None, record)?;
@@ -136,6 +140,12 @@ impl Runner {
         }
         Ok(trial.take())
     }
+}
+
+/// The clock of its tests follows the times of the records. By the real one, they would all be overdue.
+fn has_delay(compiled: &Compiled) -> bool {
+    let mut stages = compiled.stages.iter().flat_map(|(_, deployment)| &deployment.stage);
+    stages.any(Stage::delays)
 }
 
 impl Run for Runner {
@@ -247,6 +257,12 @@ pipelines:
       - map: { from: topic }
       - dedupe: { by: key, within: 1m }
     to: unique
+  remind:
+    from: orders
+    steps:
+      - dedupe: { by: key, within: 3d }
+      - delay: { until: timestamp + duration('24h') }
+    to: reminders
 ";
 
     /// The report of a test, or the error in its text.
@@ -283,6 +299,18 @@ pipelines:
             report.contains(r#"+ { key: "b", value: {"total":2,"name":null}, time: 59999"#),
             "{report}"
         );
+    }
+
+    #[test]
+    fn a_delay_goes_by_a_clock_that_follows_the_records() {
+        let steps = [
+            "{ send: [{ key: a, value: 1, time: '2025-03-01T10:00:00Z' }, { key: b, value: 2, time: '2025-03-01T11:00:00Z' }] }",
+            "{ wait: 22h59m }",
+            "{ wait: 1m, expect: [{ key: a, time: '2025-03-01T10:00:00Z' }] }",
+            "{ send: [{ key: c, value: 3, time: '2025-03-02T11:00:00Z' }], expect: [{ key: b }] }",
+            "{ expect: [{ key: c }] }",
+        ];
+        assert_eq!(outcome(&format!("pipeline: remind, steps: [{}]", steps.join(", "))), "");
     }
 
     #[test]
@@ -332,7 +360,10 @@ pipelines:
     fn errors_say_what_to_write() {
         for (found, expected) in [
             (outcome("steps: [{}]"), "add `pipeline: NAME`"),
-            (outcome("pipeline: total, steps: [{}]"), "expected one of paid, totals"),
+            (
+                outcome("pipeline: total, steps: [{}]"),
+                "expected one of paid, remind, totals",
+            ),
             (outcome("deployment: {}, steps: [{}]"), "the fields are name, pipeline"),
             (totals(&["{ send: [{ topic: name }] }"]), "reads: orders, names"),
             (totals(&["{ send: [{ side: right }] }"]), "set `topic`"),

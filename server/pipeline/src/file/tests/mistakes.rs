@@ -357,6 +357,35 @@ fn steps_that_would_give_wrong_results_together_are_refused() {
 }
 
 #[test]
+fn a_delay_needs_a_time_and_is_the_last_step_with_state() {
+    let delay = "delay: { until: value.at }";
+    for later in [
+        "dedupe: { by: key, within: 1h }",
+        "sort: { grace: 1s }",
+        "table: {}",
+        "delay: { name: second, until: timestamp }",
+        &format!("aggregate: {{ {GLOBAL} }}"),
+    ] {
+        check_steps(
+            &format!("- {delay}\n- key: value.id\n- §{later}"),
+            "cannot follow the `delay` on line 4",
+        );
+    }
+
+    for (steps, part) in [
+        (format!("- table: {{}}\n- §{delay}"), "`delay` cannot follow `table`"),
+        (
+            format!("- join: {{ topic: t, as: t, type: table-table }}\n- §{delay}"),
+            "could overtake",
+        ),
+        ("- delay: { until: §24h }".to_owned(), "timestamp + duration(\"24h\")"),
+        ("- delay: { until: offset }\n- key: §offset".to_owned(), "offset"),
+    ] {
+        check_steps(&steps, part);
+    }
+}
+
+#[test]
 fn steps_that_would_leave_outdated_rows_around_a_join_of_tables_are_refused() {
     let join = "join: { topic: t, as: t, type: table-table }";
     for (step, part) in [

@@ -11,8 +11,8 @@ use crate::file::sink::{
     CONCURRENCY_MAX, FILES_FIELDS, HTTP_FIELDS, POSTGRES_FIELDS, REPLY_FIELDS, SINK_FIELDS, UPSERT_COLUMNS_MAX,
 };
 use crate::file::step::{
-    AGGREGATE_FIELDS, DEDUPE_FIELDS, EXPLODE_FIELDS, JOIN_FIELDS, KINDS, LOOKUP_FIELDS, ROUTE_FIELDS, SCRIPT_FIELDS,
-    SORT_FIELDS, TABLE_FIELDS, WASM_FIELDS,
+    AGGREGATE_FIELDS, DEDUPE_FIELDS, DELAY_FIELDS, EXPLODE_FIELDS, JOIN_FIELDS, KINDS, LOOKUP_FIELDS, ROUTE_FIELDS,
+    SCRIPT_FIELDS, SORT_FIELDS, TABLE_FIELDS, WASM_FIELDS,
 };
 use crate::file::webhook::{SOURCE_FIELDS, WEBHOOK_FIELDS};
 use crate::file::{FIELDS_MAX, NAME_LENGTH_MAX, PIPELINES_MAX, ROUTES_MAX, SCHEMA, STEPS_MAX, TOPICS_MAX};
@@ -48,6 +48,7 @@ fn the_schema_describes_the_fields_that_the_parser_knows() {
         ("/definitions/route", ROUTE_FIELDS),
         ("/definitions/dedupe", DEDUPE_FIELDS),
         ("/definitions/sort", SORT_FIELDS),
+        ("/definitions/delay", DELAY_FIELDS),
         ("/definitions/aggregate", AGGREGATE_FIELDS),
         ("/definitions/window", WINDOW_FIELDS),
         ("/definitions/lookup", LOOKUP_FIELDS),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use deployment::stage::{CountChange, DEDUPE_KEY_HEADER, Fate, INPUT_BLAME, Stepped, TIME_BLAME};
+use deployment::stage::{CountChange, DEDUPE_KEY_HEADER, DUE_TIME_HEADER, Fate, INPUT_BLAME, Stepped, TIME_BLAME};
 use deployment::typed_keys::{self, marked_for_join};
 use expression::{Budget, Payload, Record};
 use model::Timestamp;
@@ -263,6 +263,11 @@ impl<'a> Run<'a> {
                     },
                     budget,
                 )?;
+            }
+            Effect::DueTime(due_ms) => {
+                let bytes = due_ms.to_be_bytes();
+                let headers = &[record.headers, &[(DUE_TIME_HEADER.as_bytes(), Some(&bytes[..]))]].concat()[..];
+                self.pass(rest, &Record { headers, ..*record }, budget)?;
             }
             Effect::Headers(edits) => {
                 let headers = &edited_headers(record.headers, &edits)[..];

@@ -8,6 +8,7 @@ use client::CallContext;
 use client::admin::NewTopic;
 use client::log_bounds::{bounds, partitions_of};
 use deployment::pipeline::{DeployedPipeline, Intent, PipelineName, StoredPipeline};
+use deployment::pipeline_status::Delayed;
 use deployment::records::{From, encode_value};
 use deployment::running::{Deployed, DeploymentError};
 use deployment::stage::Stage;
@@ -135,6 +136,15 @@ impl<'a> Planner<'a> {
             change.earlier_rows = current
                 .as_ref()
                 .and_then(|current| EarlierRows::of(&candidate, current));
+
+            // A refusal lists only the losses.
+            let plan = &mut change.plan;
+            let notes = if plan.needs_replay {
+                &mut plan.loses_state
+            } else {
+                &mut plan.warnings
+            };
+            notes.extend(current.as_ref().and_then(|current| self.discarded_by_replay(current)));
         }
         for (_, stage) in &change.stages {
             releases::check_deployment(plugins, stage).await?;
@@ -159,6 +169,20 @@ impl<'a> Planner<'a> {
         let warnings = self.warnings(&candidate, change.plan.action, &stored);
         change.plan.warnings.extend(warnings);
         Ok(change)
+    }
+
+    /// Unlike other state, the records in a `delay` are results that nobody has had yet.
+    fn discarded_by_replay(&self, current: &DeployedPipeline) -> Option<String> {
+        let (deployed, step) = current.stages.iter().find_map(|deployed| {
+            let stage = deployed.deployment.stage.as_ref().filter(|stage| stage.delays())?;
+            Some((deployed, &stage.state.as_ref()?.name))
+        })?;
+
+        let count = Delayed::of(&self.plugins.deployments.tasks(deployed)).records;
+        Some(format!(
+            "the replay discards the records that wait in step {step}, {count} at present; it schedules only those again that it \
+             reads from the input, and repeats those that have already left"
+        ))
     }
 
     fn check_cluster(&self, candidate: &Candidate) -> Result<(), Error> {
@@ -364,6 +388,10 @@ impl Change {
         let starts_over = matches!(change.plan.action, PlanAction::Create | PlanAction::Replay);
         if starts_over {
             change.plan.warnings.extend(shapes.retention_warnings(candidate));
+            change
+                .plan
+                .warnings
+                .extend(shapes.warnings_of_delayed_records(candidate));
             change.plan.warnings.extend(shapes.warnings_of_expiring_rows(candidate));
         }
         change.plan.create_topics = shapes.topics_to_create(candidate, starts_over);

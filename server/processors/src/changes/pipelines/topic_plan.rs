@@ -264,6 +264,22 @@ impl Shapes {
         limited.map(warning).collect()
     }
 
+    /// Names the outputs of a `delay` that can delete a record as soon as they get it.
+    pub(super) fn warnings_of_delayed_records(&self, candidate: &Candidate) -> Vec<String> {
+        let deployments = candidate.compiled.stages.iter().map(|(_, deployment)| deployment);
+        let delays = deployments.filter(|deployment| deployment.stage.as_ref().is_some_and(Stage::delays));
+        let outputs = delays.flat_map(Deployment::outputs);
+
+        let limited = outputs.filter(|topic| self.0.get(*topic).is_some_and(Shape::deletes_old_records));
+        let warning = |topic| {
+            format!(
+                "a delayed record keeps its timestamp, so topic {topic} can delete it at once if it has waited for longer than \
+                 {RETENTION_KEY}; keep that above the longest delay"
+            )
+        };
+        limited.map(warning).collect()
+    }
+
     /// Names the inputs of a table that delete a row which has not changed for long.
     pub(super) fn warnings_of_expiring_rows(&self, candidate: &Candidate) -> Vec<String> {
         let mut warnings = BTreeMap::new();

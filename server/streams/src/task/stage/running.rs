@@ -63,6 +63,9 @@ impl Task {
         let core = self.core();
         let mut progress = core.stage.as_deref()?.progress(core.stream_time);
         progress.owed_time_ms = core.owed_timestamp_ms();
+        if core.options.delays() {
+            progress.next_due_ms = core.entries.next_wall_timer().map(Timestamp::millis);
+        }
 
         // The position has passed a change of many rows, such as a TRUNCATE, that is still being worked off.
         progress.waiting_records += u64::from(core.options.has_rows() && core.entries.next_wall_timer().is_some());
