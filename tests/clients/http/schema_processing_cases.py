@@ -273,6 +273,17 @@ def a_pipeline_forwards_stored_bytes_through_a_filter_a_module_and_dedupe():
 
 
 @case
+def a_delay_reads_decoded_values_and_forwards_their_stored_bytes():
+    for kind in RIDE_SCHEMAS:
+        rides = Rides(kind)
+        delay = {"delay": {"until": "value.seats"}}
+        with applied(rides.topic, delay) as (_, output):
+            equal(contents(output), rides.where(lambda _ride: True), kind)
+        with applied(rides.topic, delay, {"filter": "value.seats == 4"}) as (_, output):
+            equal(contents(output), rides.where(LARGE.__contains__), kind)
+
+
+@case
 def a_pipeline_aggregates_and_looks_up_decoded_values_and_keeps_its_output_schema_in_a_replay():
     rides, subject = Rides(), unique()
     zones, zone_id = topic_with(record("Zone", city="string"), **{"cleanup.policy": "compact"})

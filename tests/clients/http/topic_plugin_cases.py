@@ -234,9 +234,12 @@ def steps_see_plain_keys_and_a_key_serde_gets_their_types():
     code = "export default ({ key }, state) => state.key = key"
     with_state = {"script": {"name": "last", "state": True, "expire_after": "1h", "code": code}}
     dedupe = {"dedupe": {"by": "value.zip", "within": "1h"}}
+    delay = {"delay": {"until": "timestamp"}}
     totals = [{"seen": text, "fired": text} for text in KEY_TEXTS]
 
     for source, steps, expected in (
+        (keyless, [BY_ZIP, delay, {"map": "key"}], KEY_TEXTS),
+        (decoded, [{"map": "key"}, delay], KEY_TEXTS),
         (keyless, [BY_ZIP, {"map": "key"}], KEY_TEXTS),
         (keyless, [BY_ZIP, dedupe, TOTAL], totals),
         (decoded, [{"key": "key"}, TOTAL], totals),
