@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use utoipa::ToSchema;
@@ -210,6 +211,10 @@ fn raw(text: &str) -> Box<RawValue> {
 /// The stored JSON without surrounding whitespace.
 fn verbatim(stored: &[u8]) -> Result<Box<RawValue>, serde_json::Error> {
     serde_json::from_slice::<&RawValue>(stored).map(ToOwned::to_owned)
+}
+
+pub(crate) fn is_json(bytes: impl AsRef<[u8]>) -> bool {
+    std::str::from_utf8(bytes.as_ref()).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
 }
 
 #[cfg(test)]

@@ -10,10 +10,9 @@ use registry::Wanted;
 use schemas::Style;
 use schemas::store::{Code, Deleted, Source};
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 use crate::decoded::serde_for;
-use crate::format::ReadFormat;
+use crate::format::{ReadFormat, is_json};
 use crate::gateway::Gateway;
 use crate::latest::KeyForm;
 use crate::problem::Problem;
@@ -137,10 +136,6 @@ fn encode(sources: Vec<Source>, readings: &[String]) -> Result<Vec<KeyForm>, Pro
 fn json_readings(key: &str) -> Vec<String> {
     let as_written = is_json(key).then(|| key.to_owned());
     as_written.into_iter().chain([Value::from(key).to_string()]).collect()
-}
-
-fn is_json(text: &str) -> bool {
-    serde_json::from_str::<&RawValue>(text).is_ok()
 }
 
 fn invalid(reason: &str) -> Problem {

@@ -9,12 +9,12 @@ use model::record_batch::RecordHeader;
 use model::{ErrorCode, Timestamp};
 use processors::coders::{NewRow, Role};
 use schemas::Part;
-use serde::de::{Error as _, IgnoredAny};
+use serde::de::Error as _;
 
 use super::report::{Found, Ingested, SampledRecord};
 use super::{IngestParameters, schema_validation};
 use crate::bodies::DataBody;
-use crate::format::Format;
+use crate::format::{Format, is_json};
 use crate::problem::{Problem, RecordProblem};
 use crate::routes::produce::records::{Destination, NewRecord};
 use crate::schema_writing::{Choice, Pending};
@@ -186,9 +186,6 @@ impl<'a> Intake<'a> {
         let outgoing = self.to.outgoing(self.to.formats);
         let needs_json = outgoing.value_format == Format::Schema
             || self.to.gateway.coders.bound(&self.to.topic, Role::ValueSerde).is_some();
-        let is_json = |value: &Bytes| {
-            std::str::from_utf8(value).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
-        };
 
         let draft = |item: Result<Record, BadItem>| {
             let Record {
