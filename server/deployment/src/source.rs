@@ -8,6 +8,8 @@ use crate::string_encoded::text;
 
 /// The path of a source is this and its name.
 pub const HOOKS_PATH: &str = "/hooks/";
+/// The largest webhook, before and after decompression.
+pub const BODY_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {

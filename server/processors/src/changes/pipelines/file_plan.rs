@@ -71,8 +71,11 @@ impl Plugins {
             let change = planner.plan_declared(topic, &mut plan.warnings).await?;
             plan.topics.extend(change);
         }
+        let mut sources = Vec::new();
         for source in &parsed.sources {
-            plan.topics.extend(planner.plan_source_topic(source).await?);
+            let checked = planner.checked_source(source).await?;
+            plan.topics.extend(planner.plan_source_topic(&checked).await?);
+            sources.push(checked);
         }
         for sink in &parsed.sinks {
             plan.topics.extend(planner.plan_replies(sink, &candidates).await?);
@@ -84,7 +87,7 @@ impl Plugins {
         for sink in &parsed.sinks {
             plan.sinks.push(planner.plan_sink(sink).await?.plan);
         }
-        for source in &parsed.sources {
+        for source in sources {
             plan.sources.push(planner.plan_source(source).await?);
         }
         for topic in &plan.topics {

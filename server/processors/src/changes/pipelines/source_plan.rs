@@ -5,7 +5,7 @@ use std::sync::Arc;
 use client::CallContext;
 use client::admin::NewTopic;
 use deployment::ProcessorName;
-use deployment::source::Source as Stored;
+use deployment::source::{BODY_BYTES_MAX, Source as Stored};
 use deployment::write_rules::WriteRules;
 use pipeline::file::Source;
 
@@ -14,11 +14,11 @@ use super::plan::{PlanAction, Planner};
 use super::sink_plan::copies_topic;
 use super::topic_plan::{Shape, internal};
 use crate::changes::releases::{Unsupported, refuse_if_outdated};
-use crate::changes::topics::{CLEANUP_KEY, COMPACTED, check_not_changelog};
+use crate::changes::topics::{CLEANUP_KEY, COMPACTED, MESSAGE_BYTES_KEY, check_not_changelog};
 use crate::error::{Error, Refusal};
 use crate::owner::{self, Adoption};
 use crate::plugins::Plugins;
-use crate::topic_limits;
+use crate::topic_limits::{self, ADDED_HEADER_BYTES};
 
 const SOURCES_MAX: usize = 1_000;
 const VALIDATION_KEY: &str = "confluent.value.schema.validation";
@@ -34,34 +34,53 @@ pub struct SourcePlan {
     pub source: Stored,
 }
 
+/// A source that the caller may apply, with the caller as its owner.
+pub(super) struct CheckedSource {
+    name: ProcessorName,
+    stored: Stored,
+}
+
 impl Plugins {
     pub(in crate::changes) async fn plan_source_change(
         self: &Arc<Self>,
         caller: &CallContext,
         source: &Source,
     ) -> Result<SourcePlan, Error> {
-        Planner::new(self, caller).plan_source(source).await
+        let mut planner = Planner::new(self, caller);
+        let checked = planner.checked_source(source).await?;
+        planner.plan_source(checked).await
     }
 }
 
 impl Planner<'_> {
-    pub(super) async fn plan_source(&mut self, source: &Source) -> Result<SourcePlan, Error> {
+    pub(super) async fn plan_source(&mut self, source: CheckedSource) -> Result<SourcePlan, Error> {
+        // The topic may belong to a pipeline of the same file, which is planned after the source has been checked.
+        let to = &source.stored.to;
+        if let Some(owner) = self.owner_of(to) {
+            return Err(internal(to, &owner));
+        }
+
         let mut plan = SourcePlan {
             name: source.name.clone(),
             action: PlanAction::Create,
             changes: Vec::new(),
             create_topics: Vec::new(),
-            source: self.checked_source(source).await?,
+            source: source.stored.clone(),
         };
 
-        let to = &source.stored.to;
         self.plan_if_missing(NewTopic::named(to.clone()), &mut plan.create_topics)
             .await?;
         let shape = self.shape(to).await?;
         if let Some(shape) = &shape {
-            self.check_takes_webhooks(source, shape)?;
+            self.check_takes_webhooks(&source, shape)?;
         }
-        let letters = copies_topic(plan.name.dead_letter_topic(), shape.as_ref());
+
+        // Its limit does not follow that of `to`, which can be raised later.
+        let mut letters = copies_topic(plan.name.dead_letter_topic(), shape.as_ref());
+        let letter_bytes_max = BODY_BYTES_MAX + ADDED_HEADER_BYTES as usize;
+        letters
+            .configs
+            .insert(MESSAGE_BYTES_KEY.to_owned(), letter_bytes_max.to_string());
         self.plan_if_missing(letters, &mut plan.create_topics).await?;
 
         if let Ok(current) = self.plugins.find_source(&source.name) {
@@ -71,16 +90,16 @@ impl Planner<'_> {
     }
 
     /// The pipelines and sinks of the same file may read the topic of a source.
-    pub(super) async fn plan_source_topic(&mut self, source: &Source) -> Result<Option<TopicChange>, Error> {
-        let to = self.checked_source(source).await?.to;
+    pub(super) async fn plan_source_topic(&mut self, source: &CheckedSource) -> Result<Option<TopicChange>, Error> {
+        let to = source.stored.to.clone();
         if self.shape(&to).await?.is_some() {
             return Ok(None);
         }
         self.plan_as_declared(NewTopic::named(to)).await.map(Some)
     }
 
-    /// Returns it with the caller as its owner. The rights come first, so that no other refusal tells a stranger what exists.
-    async fn checked_source(&self, Source { name, stored, .. }: &Source) -> Result<Stored, Error> {
+    /// The rights come first, so that no other refusal tells a stranger what exists.
+    pub(super) async fn checked_source(&self, Source { name, stored, .. }: &Source) -> Result<CheckedSource, Error> {
         let plugins = self.plugins;
         let mut source = stored.clone();
         let mut adoption = Adoption::new(&plugins.client, self.caller);
@@ -105,9 +124,6 @@ impl Planner<'_> {
             return Err(Error::new(Refusal::TooManyProcessors, detail));
         }
 
-        if let Some(owner) = self.owner_of(&source.to) {
-            return Err(internal(&source.to, &owner));
-        }
         if source.to == name.dead_letter_topic() || plugins.deployments.is_changelog(&source.to) {
             return Err(Error::field(
                 "to",
@@ -115,11 +131,14 @@ impl Planner<'_> {
             ));
         }
         check_not_changelog(plugins, "to", &source.to).await?;
-        Ok(source)
+        Ok(CheckedSource {
+            name: name.clone(),
+            stored: source,
+        })
     }
 
     /// Every webhook would otherwise become a dead letter.
-    fn check_takes_webhooks(&self, Source { name, stored, .. }: &Source, shape: &Shape) -> Result<(), Error> {
+    fn check_takes_webhooks(&self, CheckedSource { name, stored }: &CheckedSource, shape: &Shape) -> Result<(), Error> {
         let to = &stored.to;
         let has = |key: &str, word: &str| shape.configs.get(key).is_some_and(|value| value.contains(word));
         if stored.key.is_none() && has(CLEANUP_KEY, COMPACTED) {
