@@ -4,8 +4,11 @@ import concurrent.futures
 import contextlib
 import datetime
 import gzip
+import hashlib
 import hmac
 import json
+import socket
+import ssl
 import time
 import urllib.parse
 
@@ -17,7 +20,7 @@ from tests.cluster.steps.pipelines import Pipelines
 from tests.cluster.steps.scenario import contains, equal, java_scenario, scenario
 from tests.cluster.steps.security import Secured, run
 from tests.cluster.steps.sinks import define_connections
-from tests.cluster.workers import apache_kafka, expect_members
+from tests.cluster.workers import apache_kafka, committed, expect_members
 from tests.harness import server as harness
 from tests.harness.cluster import until, until_equal
 from tests.harness.http_api import Endpoint
@@ -62,6 +65,11 @@ def signatures(body, secret=SECRET, age_seconds=0):
     }
 
 
+def send_as_github(node, body: bytes, headers=None):
+    signature = hmac.new(SECRET.encode(), body, "sha256").hexdigest()
+    return node.status("POST", "/hooks/shop", body, (headers or {}) | {"x-hub-signature-256": f"sha256={signature}"})
+
+
 def stored(node, topic):
     records = node.get(f"topics/{topic}/records?from=earliest&value_format=text&limit=1000")["records"]
     return [(record["key"], record["value"], {header["name"]: header["value"] for header in record["headers"]}) for record in records]
@@ -89,7 +97,9 @@ def the_signatures_of_the_senders_libraries_verify_and_no_others(cluster, _admin
 
     as_form = urllib.parse.urlencode({"payload": BODY})
     equal(200, send(node, "github", as_form, signatures(as_form)["github"] | {"content-type": "application/x-www-form-urlencoded"})[0], "the status")
-    equal([("evt_1", BODY, {"webhook.id": "evt_1", "webhook.event": "paid"})] * 5, stored(node, "payments"), "the records")
+    digests = [{"webhook.digest": hashlib.sha256(body.encode()).hexdigest()} for body in (BODY, as_form)]
+    expected = [("evt_1", BODY, {"webhook.id": "evt_1", "webhook.event": "paid"} | more) for more in (digests[0], {}, {}, {}, digests[1])]
+    equal(expected, stored(node, "payments"), "the records")
     equal(2, node.metric('millstream_source_requests_total{outcome="stored",source="github"}'), "the metric")
     assert SECRET not in node.log()
 
@@ -112,6 +122,8 @@ def a_webhook_that_its_topic_cannot_take_is_kept_or_refused_with_the_cause(clust
     contains(letters[0][2]["dead-letter.reason"], "`key` fails")
     equal({"stored": 1, "rejected": 4, "unverified": 0, "too_large": 1, "failed": 0}, node.get("sources/shop/status")["requests"], "the counts")
 
+    contains(pipelines.command("source", "redrive", "shop", code=1), "payments is compacted")
+
     equal([202] * 6, [send(node, "shop", "{}")[0] for _ in range(6)], "the statuses")
     contains(node.get("sources/shop/status")["faults"][0]["detail"], "last 10 webhooks")
     equal(200, send(node, "shop", bodies[0])[0], "the status")
@@ -130,13 +142,86 @@ def a_webhook_that_its_topic_cannot_take_is_kept_or_refused_with_the_cause(clust
 
 
 @scenario
-def strangers_with_large_bodies_hold_up_neither_small_webhooks_nor_the_api(cluster, _admin):
-    form(cluster).apply(json.dumps({"sources": {"shop": source("github")}}))
+def a_replayed_request_of_github_has_the_digest_of_the_first(cluster, _admin):
+    pipelines = form(cluster)
+    [node] = cluster.brokers
+    once = {"from": "payments", "steps": [{"dedupe": {"by": 'headers["webhook.digest"]', "within": "3d"}}], "to": "once"}
+    pipelines.apply(json.dumps({"sources": {"shop": source("github")}, "pipelines": {"once": once}}))
+
+    as_form = {"content-type": "application/x-www-form-urlencoded"}
+    for number, (body, headers) in enumerate([(b"payload=1", as_form), (b"payload=1", as_form), (b"payload=1", {}), (b"2", {})]):
+        equal(200, send_as_github(node, body, headers | {"x-github-delivery": str(number)}), "the status")
+    until_equal(["1", "2"], lambda: [value for _key, value, _headers in stored(node, "once")], "the distinct values")
+
+
+@scenario
+def dead_letters_of_any_size_are_kept_and_can_be_redriven(cluster, _admin):
+    pipelines = form(cluster)
     [node] = cluster.brokers
 
-    def send_signed(body, headers):
-        signature = hmac.new(SECRET.encode(), body, "sha256").hexdigest()
-        return node.status("POST", "/hooks/shop", body, headers | {"x-hub-signature-256": f"sha256={signature}"})
+    def apply(key, configs):
+        pipelines.apply(json.dumps({"topics": {"payments": {"partitions": 3, "configs": configs}}, "sources": {"shop": source(key=key)}}))
+
+    def redrive():
+        done = node.api("POST", "sources/shop/redrive", {})
+        return done["sent"], done["rejected"], done["remaining"]
+
+    apply("value.id", {})
+    sizes = [(1 << 20) - 100, (8 << 20) - 100]
+    bodies = ["no JSON", *(json.dumps({"name": "a", "number": number}) for number in range(5)), *(json.dumps({"name": "x", "text": "x" * size}) for size in sizes)]
+    for number, body in enumerate(bodies):
+        equal(202, send(node, "shop", body, BEARER | {"webhook-id": str(number)})[0], f"the status of webhook {number}")
+    equal((0, 8, 0), redrive(), "a redrive before the correction")
+
+    apply("value.name", {})
+    contains(pipelines.command("source", "redrive", "shop", code=1), "6 dead letters sent again", "2 dead letters failed again")
+    apply("value.name", {"max.message.bytes": 9 << 20})
+    until_equal((0, 1, 0), redrive, "a redrive when only the first is left")
+
+    records = [(record.key(), record.value().decode(), record.headers()) for record in committed(pipelines, "payments")]
+    expected = [(json.loads(body)["name"].encode(), body, [("webhook.id", b"%d" % number)]) for number, body in enumerate(bodies) if number]
+    assert sorted(records) == sorted(expected), [(key, len(value), headers) for key, value, headers in records]
+
+    node.api("PATCH", "topics/shop-dead-letter/configs", {"configs": {"max.message.bytes": "100"}})
+    until(lambda: send(node, "shop", "x" * 200), "the sender must repeat it", lambda answer: answer[0] == 503 and "shop-dead-letter" in answer[1])
+
+
+@scenario
+def a_redrive_keeps_the_order_of_the_webhooks(cluster, _admin):
+    pipelines = form(cluster)
+    [node] = cluster.brokers
+    topics = {"payments": {"partitions": 1}, "shop-dead-letter": {"partitions": 3}}
+    pipelines.apply(json.dumps({"topics": topics, "sources": {"shop": source()}}))
+
+    letters = [{"value": number, "partition": number % 3, "timestamp": 1000 + number} for number in range(6)]
+    of_a_processor = {"value": 9, "partition": 0, "headers": [{"name": "dead-letter.topic", "value": "orders"}]}
+    node.api("POST", "topics/shop-dead-letter/records", {"records": [*letters, of_a_processor]})
+    contains(pipelines.command("source", "redrive", "shop"), "6 dead letters sent again", "1 record without a webhook")
+    contains(pipelines.command("source", "redrive", "shop"), "0 dead letters sent again")
+    equal(list("012345"), [value for _key, value, _headers in stored(node, "payments")], "the values")
+
+
+@scenario
+def only_verified_webhooks_count_for_the_quota_of_the_owner(cluster, _admin):
+    pipelines = form(cluster)
+    [node] = cluster.brokers
+    pipelines.apply(json.dumps({"sources": {"shop": source(), "other": source()}}))
+    for name in ("other", "shop"):
+        pipelines.command("quota", "set", "--client-id", f"source:{name}", "producer_byte_rate=100")
+
+    large = "x" * 200_000
+    _, text = until(lambda: send(node, "shop", large), "the quota is used up", lambda answer: answer[0] == 429)
+    contains(text, "producer_byte_rate=100")
+    contains(node.get("sources/shop/status")["last_failure"]["reason"], "over the quota")
+
+    equal(401, send(node, "other", large, {"authorization": "Bearer wrong"})[0], "the status for a stranger")
+    equal(200, send(node, "other", "1")[0], "the status after that")
+
+
+@scenario
+def strangers_with_large_bodies_hold_up_neither_webhooks_nor_the_api(cluster, _admin):
+    form(cluster).apply(json.dumps({"sources": {"shop": source("github")}}))
+    [node] = cluster.brokers
 
     with contextlib.ExitStack() as stack:
         for _ in range(3):
@@ -144,9 +229,69 @@ def strangers_with_large_bodies_hold_up_neither_small_webhooks_nor_the_api(clust
             with contextlib.suppress(OSError):
                 stranger.request("POST", "/hooks/shop", bytes(8_000_000), {"x-hub-signature-256": "sha256=00", "content-length": str(8 << 20)})
 
-        equal(200, send_signed(gzip.compress(BODY.encode()), {"content-encoding": "gzip"}), "the status of a small webhook")
+        equal(200, send_as_github(node, gzip.compress(BODY.encode()), {"content-encoding": "gzip"}), "the status of a small webhook")
         node.api("POST", "topics/payments/records", {"records": [{"value": "x" * 500_000}]})
+        equal(200, send_as_github(node, bytes(500_000)), "the status of a large webhook")
     equal(BODY, stored(node, "payments")[0][1], "the value")
+
+
+@scenario
+def strangers_on_a_public_port_keep_out_neither_webhooks_nor_the_api(cluster, _admin):
+    public = Endpoint("127.0.0.1", harness.claim_port())
+    cluster.settings |= {"millstream.webhook.listeners": f"http://127.0.0.1:{public.port}", "millstream.http.connections.max": 8}
+    form(cluster).apply(json.dumps({"sources": {"shop": source()}}))
+    [node] = cluster.brokers
+
+    with contextlib.ExitStack() as stack:
+        sender = stack.enter_context(contextlib.closing(public.http_connection()))
+
+        def send_on_kept_connection():
+            sender.request("POST", "/hooks/shop", b"1", BEARER)
+            response = sender.getresponse()
+            response.read()
+            return response.status
+
+        equal(200, send_on_kept_connection(), "the status before the strangers")
+        for _ in range(400):
+            stranger = stack.enter_context(socket.create_connection((public.host, public.port)))
+            stranger.sendall(b"POST /hooks/shop HTTP/1.1\r\nhost: a\r\nauthorization: Bearer wrong\r\ncontent-length: 9\r\n\r\n1")
+
+        equal([200, 200], [send(public, "shop", "2")[0], send_on_kept_connection()], "the statuses on a new connection and the kept one")
+        equal(3, node.get("sources/shop/status")["requests"]["stored"], "the count from the API")
+        until(lambda: node.metric("millstream_http_connections"), "the oldest strangers are closed", lambda count: count <= 128 + 8)
+
+
+@scenario
+def a_public_port_can_have_tls(cluster, _admin):
+    certificate = cluster.directory / "node.pem"
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=node -addext"
+    certificate.write_text(run(*request.split(), "subjectAltName=IP:127.0.0.1"))
+    public = Endpoint("127.0.0.1", harness.claim_port(), ssl.create_default_context(cafile=certificate))
+    cluster.settings |= {"millstream.webhook.listeners": f"https://127.0.0.1:{public.port}", "ssl.keystore.type": "PEM", "ssl.keystore.location": certificate}
+    form(cluster).apply(json.dumps({"sources": {"shop": source()}}))
+
+    equal([200, 401], [send(public, "shop", "1")[0], send(public, "shop", "2", {})[0]], "the statuses with the token and without")
+    equal(404, public.status("GET", "/api/v1/topics"), "the status of the API")
+    status, text = Endpoint(public.host, public.port).request("GET", "/hooks/shop", headers=BEARER)
+    equal((400, True), (status, "https://" in text), "the answer without TLS")
+    equal(["1"], [value for _key, value, _headers in stored(cluster.brokers[0], "payments")], "the values")
+
+
+@scenario
+def a_webhook_that_finds_no_lease_on_the_acls_is_counted(cluster, _admin):
+    cluster.settings |= ONE_NODE | define_connections(cluster, CONNECTIONS)
+    secured = Secured(cluster, 1)
+    secured.add_broker(cluster)
+    owner = secured.add_user("owner", "--operation All --topic pay*", "--operation Alter --topic __connection.shop")
+    secured.settle()
+    controller, node = secured.nodes
+    node.https(owner).api("PUT", "sources/pay", source())
+
+    controller.kill()
+    until_equal(503, lambda: node.https(owner).status("GET", "topics"), "the status for a user")
+    status, text = send(node.https(), "pay", "1")
+    equal((503, "outdated_acls"), (status, json.loads(text)["code"]), "the answer")
+    equal(1, node.https(secured.admin).metric('millstream_source_requests_total{outcome="failed",source="pay"}'), "the count")
 
 
 def send_through(nodes, count):
@@ -193,6 +338,10 @@ def a_public_port_serves_only_webhooks_which_need_the_rights_of_their_owner(clus
     equal([200, 200], [send(port, "pay", "1")[0] for port in (public, node.https())], "the statuses on both ports")
     equal(401, send(public, "pay", "2", secured.admin.headers)[0], "the status with a login in place of the token")
 
+    clerk = secured.add_user("clerk", "--operation All --topic pay-*")
+    secured.settle()
+    equal([403, 200], [node.https(user).status("POST", "sources/pay/redrive", {}) for user in (clerk, owner)], "the statuses of a redrive")
+
     for path in ("/api/v1/topics", "/metrics", "/ui/", "/health/ready", "/hooks/", "/hooks/../api/v1/topics"):
         equal([404, 404], [public.status("GET", path, headers=login) for login in ({}, secured.admin.headers)], f"the statuses of {path}")
 
@@ -218,3 +367,8 @@ def sources_run_on_workers_beside_kafka(cluster, _admin):
         equal(list(range(4)), send_through(workers, 4), "the webhooks that are taken")
         until_equal(4, lambda: workers[1].get("sources/shop/status")["requests"]["stored"], "the sum of both workers")
         equal(["0", "1", "2", "3"], sorted(value for _key, value, _headers in stored(workers[0], "payments")), "the values")
+
+        workers[0].api("PUT", "sources/shop", source(key="value.id"))
+        equal(202, send(workers[0], "shop", "4")[0], "the status without a key")
+        workers[0].api("PUT", "sources/shop", source())
+        equal([1, 0], [worker.api("POST", "sources/shop/redrive", {})["sent"] for worker in workers], "the redriven webhooks")

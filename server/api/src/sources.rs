@@ -89,3 +89,16 @@ pub struct SourcePlan {
     pub changes: Vec<String>,
     pub create_topics: Vec<PlannedTopic>,
 }
+
+/// The result of a redrive, in numbers of dead letters.
+#[derive(Default, Serialize, Deserialize, ToSchema)]
+pub struct SourceRedriven {
+    /// Stored in the source's topic.
+    pub sent: usize,
+    /// Refused again. Each is a new dead letter, with its new reason.
+    pub rejected: usize,
+    /// Passed over, because they are no webhooks.
+    pub skipped: usize,
+    /// Left for the next request, without those that this one has rejected.
+    pub remaining: i64,
+}

@@ -1,14 +1,16 @@
-//! `source`: monitors and deletes sources through a node's HTTP API. `apply` creates and changes them.
+//! `source`: monitors, redrives and deletes sources through a node's HTTP API. `apply` creates and changes them.
 
-use api::sources::{SourceStatus, Sources};
+use anyhow::ensure;
+use api::sources::{SourceRedriven, SourceStatus, Sources};
 use clap::{Args, Subcommand};
 use deployment::ProcessorName;
 use hyper::Method;
 use model::rfc3339::utc;
+use serde_json::json;
 
-use crate::http::{HttpArgs, Payload, document};
+use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
-use crate::output::{Table, joined, one_line, print_json, print_line, printable, tell};
+use crate::output::{Table, counted, joined, one_line, print_json, print_line, printable, tell};
 use crate::sink::CHANGE_WAIT;
 
 #[derive(Args, Debug)]
@@ -32,6 +34,11 @@ enum Verb {
         source: Named,
         #[command(flatten)]
         output: OutputArgs,
+    },
+    /// Write the dead letters of a source to its topic, with its current key.
+    Redrive {
+        #[command(flatten)]
+        source: Named,
     },
     /// Delete a source. Its topic and its dead letters are kept.
     Delete {
@@ -66,6 +73,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: SourceArgs) -> anyhow::Resu
             }
             show_status(&document(&response)?)
         }
+        Verb::Redrive { source } => redrive(&api.waiting_longer(CHANGE_WAIT), &source.name).await,
         Verb::Delete { source, confirm } => {
             confirm.confirm(&format!("deleting source {}", source.name))?;
             let patient = api.waiting_longer(CHANGE_WAIT);
@@ -76,6 +84,44 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: SourceArgs) -> anyhow::Resu
             Ok(())
         }
     }
+}
+
+/// It ends with the dead letters that are there at its start, because each one that fails again is a new one.
+async fn redrive(api: &HttpClient, name: &ProcessorName) -> anyhow::Result<()> {
+    let mut sum = SourceRedriven::default();
+    let mut left = usize::MAX;
+    while left > 0 {
+        let (_, response) = api
+            .send(Method::POST, &path(name, "/redrive"), Payload::Json(json!({})))
+            .await?;
+        let done: SourceRedriven = document(&response)?;
+        sum.sent += done.sent;
+        sum.rejected += done.rejected;
+        sum.skipped += done.skipped;
+
+        let handled = done.sent + done.rejected + done.skipped;
+        if handled == 0 {
+            break;
+        }
+        left = left
+            .saturating_sub(handled)
+            .min(usize::try_from(done.remaining).unwrap_or(0));
+    }
+
+    tell(&format!("{} sent again", counted(sum.sent, "dead letter")));
+    if sum.skipped > 0 {
+        tell(&format!(
+            "{} without a webhook passed over",
+            counted(sum.skipped, "record")
+        ));
+    }
+    ensure!(
+        sum.rejected == 0,
+        "{} failed again; the last records of {} have the reasons, and the next redrive tries them once more",
+        counted(sum.rejected, "dead letter"),
+        name.dead_letter_topic()
+    );
+    Ok(())
 }
 
 /// Source names need no URL escaping.

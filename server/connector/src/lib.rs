@@ -30,5 +30,5 @@ pub use path::{PathError, PathTemplate};
 pub use request::{Message, Request, message_id};
 pub use retention::{Backlog, Retention};
 pub use sender::{Claim, Headers, Sender, Unverified};
-pub use webhook::{KeyRule, Webhook};
+pub use webhook::{BodyDigest, KeyRule, Webhook};
 pub use window::{Ending, Limits, Released, Ticket, Window};

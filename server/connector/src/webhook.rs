@@ -6,6 +6,7 @@ use expression::{Budget, CompileError, Expression, Header, Payload, Scope};
 use model::Timestamp;
 use model::record_batch::RecordHeader;
 use percent_encoding::percent_decode;
+use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -13,6 +14,7 @@ use crate::sender::{Headers, standard_names};
 
 const ID_HEADER: &str = "webhook.id";
 const EVENT_HEADER: &str = "webhook.event";
+const DIGEST_HEADER: &str = "webhook.digest";
 const FORM: &str = "application/x-www-form-urlencoded";
 /// A longer id or type is something else.
 const LABEL_BYTES_MAX: usize = 256;
@@ -22,6 +24,9 @@ pub struct Webhook {
     pub value: Bytes,
     pub headers: Vec<RecordHeader>,
 }
+
+/// Identifies the webhooks of a sender that signs neither an id nor a time. A replayed request can have any headers, but not another body.
+pub struct BodyDigest(String);
 
 /// The expression `key` of a source.
 pub struct KeyRule(Expression);
@@ -36,7 +41,7 @@ struct Labels {
 
 impl Webhook {
     #[must_use]
-    pub fn new(scheme: Scheme, headers: Headers<'_>, mut value: Bytes) -> Self {
+    pub fn new(scheme: Scheme, headers: Headers<'_>, mut value: Bytes, digest: Option<BodyDigest>) -> Self {
         let header = |name| headers(name).map(str::to_owned);
         let (id, event) = match scheme {
             Scheme::Github => {
@@ -51,7 +56,8 @@ impl Webhook {
             ),
         };
 
-        let headers = [(ID_HEADER, id), (EVENT_HEADER, event)]
+        let digest = digest.map(|BodyDigest(hex)| hex);
+        let headers = [(ID_HEADER, id), (EVENT_HEADER, event), (DIGEST_HEADER, digest)]
             .into_iter()
             .filter_map(|(name, text)| {
                 Some(RecordHeader {
@@ -63,6 +69,17 @@ impl Webhook {
             value,
             headers: headers.collect(),
         }
+    }
+}
+
+impl BodyDigest {
+    /// `signed` is the body as it was sent. `None` for the other schemes, whose ids only the sender can choose.
+    #[must_use]
+    pub fn of(scheme: Scheme, signed: &[u8]) -> Option<Self> {
+        (scheme == Scheme::Github).then(|| {
+            let hash = digest(&SHA256, signed);
+            BodyDigest(hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+        })
     }
 }
 

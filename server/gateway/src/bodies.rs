@@ -22,13 +22,13 @@ use network::within;
 use plugin::host::MODULE_BYTES_MAX;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
 pub(crate) use self::data::DataBody;
 use self::encoding::{ContentEncoding, utf8_text};
 pub(crate) use self::streamed::StreamedBody;
-pub(crate) use self::webhook::WebhookBody;
+pub(crate) use self::webhook::{WebhookBody, WebhookMemory};
 use crate::gateway::{BODY_PERMIT_BYTES, Gateway};
 use crate::problem::Problem;
 
@@ -237,11 +237,11 @@ async fn gather(
     Ok((bytes.freeze(), memory))
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Pool {
     Shared,
     Data,
-    Webhooks,
+    /// With the signal that makes the body give up its memory.
+    Webhooks(Arc<Notify>),
 }
 
 /// The memory that one body is charged for. It is released on drop.
@@ -286,7 +286,7 @@ impl BodyMemory {
         match self.pool {
             Pool::Shared => &gateway.bodies,
             Pool::Data => &gateway.data_bodies,
-            Pool::Webhooks => &gateway.webhook_bodies,
+            Pool::Webhooks(_) => &gateway.webhook_bodies.permits,
         }
     }
 
@@ -305,11 +305,13 @@ impl BodyMemory {
         let paid = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let owed = u32::try_from(bytes.div_ceil(BODY_PERMIT_BYTES).saturating_sub(paid)).unwrap_or(u32::MAX);
         let pool = self.pool(gateway);
-        let permit = match pool.clone().try_acquire_many_owned(owed) {
-            Ok(permit) => permit,
+        let permit = if let Pool::Webhooks(eviction) = &self.pool {
             // A stranger must not make the writes of others give way.
-            Err(_) if self.pool == Pool::Webhooks => return Err(overloaded()),
-            Err(_) => Box::pin(await_memory(gateway, pool, owed)).await?,
+            Box::pin(gateway.webhook_bodies.acquire(owed, eviction)).await?
+        } else if let Ok(permit) = pool.clone().try_acquire_many_owned(owed) {
+            permit
+        } else {
+            Box::pin(await_memory(gateway, pool, owed)).await?
         };
         match &mut self.held {
             Some(held) => held.merge(permit),
@@ -320,7 +322,7 @@ impl BodyMemory {
 
     /// Only files can be refused. All other bodies together are small, and must not wait for a file.
     fn charge_budget(&mut self, bytes: usize) -> Result<(), Problem> {
-        if self.pool != Pool::Data {
+        if !matches!(self.pool, Pool::Data) {
             self.charge.set(bytes);
             return Ok(());
         }

@@ -1,10 +1,12 @@
 //! What a request knows about the connection on which it came.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use axum::http::Extensions;
 use client::CallContext;
 use security::Principal;
+use tokio::sync::Notify;
 
 use crate::response_memory::Unsent;
 
@@ -17,7 +19,8 @@ pub(crate) struct ConnectionEnds {
     pub(crate) certified: Option<Principal>,
     pub(crate) local: SocketAddr,
     pub(crate) unsent: Unsent,
-    pub(crate) is_for_webhooks: bool,
+    /// Set on a port for webhooks. Until a request signals a valid signature here, newer connections can close this one.
+    pub(crate) verified: Option<Arc<Notify>>,
 }
 
 impl ConnectionEnds {

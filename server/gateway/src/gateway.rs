@@ -12,6 +12,7 @@ use processors::coders::Coders;
 use tokio::sync::{Mutex, Semaphore, watch};
 
 use crate::authentication::Authenticator;
+use crate::bodies::WebhookMemory;
 use crate::compaction::Compaction;
 use crate::consumers::{Consumers, Peers};
 use crate::hosts::AllowedHosts;
@@ -79,6 +80,11 @@ impl Limits {
     /// Maximum event streams of records, and requests that wait for records. They leave an eighth of the connections to others.
     fn waiting_max(&self) -> usize {
         self.connections_max - self.connections_max / 8
+    }
+
+    /// Maximum connections of a port for webhooks that have sent no valid one yet. The minimum is for a sender's bursts.
+    pub(crate) fn unverified_connections_max(&self) -> usize {
+        (self.connections_max / 16).max(128)
     }
 }
 
@@ -154,8 +160,7 @@ pub struct Shared {
     pub(crate) bodies: Arc<Semaphore>,
     /// The same for `ingest`.
     pub(crate) data_bodies: Arc<Semaphore>,
-    /// The same for large webhooks.
-    pub(crate) webhook_bodies: Arc<Semaphore>,
+    pub(crate) webhook_bodies: WebhookMemory,
     pub(crate) topic_rules: TopicRules,
     /// Permits for module uploads.
     pub(crate) uploads: Arc<Semaphore>,
@@ -231,7 +236,7 @@ impl Shared {
             access_log: parts.access_log,
             bodies: Arc::new(Semaphore::new(permits(parts.limits.bodies_bytes_max))),
             data_bodies: Arc::new(Semaphore::new(permits(parts.limits.data_bytes_max))),
-            webhook_bodies: Arc::new(Semaphore::new(permits(parts.limits.bodies_bytes_max))),
+            webhook_bodies: WebhookMemory::new(permits(parts.limits.bodies_bytes_max)),
             topic_rules: TopicRules::default(),
             uploads: Arc::new(Semaphore::new(parts.limits.uploads_max.max(1))),
             streams: Arc::new(Semaphore::new(parts.limits.streams_max)),

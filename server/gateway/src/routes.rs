@@ -27,7 +27,7 @@ pub mod time_field;
 mod timeline;
 mod truncate;
 pub mod ui;
-mod webhook;
+pub mod webhook;
 
 use std::collections::BTreeMap;
 

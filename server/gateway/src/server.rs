@@ -1,11 +1,14 @@
 //! Serves HTTP connections with a connection limit, timeouts and graceful shutdown.
+//!
+//! Each port for webhooks has a limit of its own. Its connections stay in the lobby until they have sent a valid signature, and the
+//! lobby is smaller than that limit. Strangers therefore keep nobody waiting, because a new connection closes their oldest.
 
 mod probes;
 
 use std::convert::Infallible;
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -17,6 +20,7 @@ use axum::http::header::CONNECTION;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use deployment::source::HOOKS_PATH;
+use futures_util::future::select;
 use futures_util::{FutureExt, TryFutureExt};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -28,7 +32,7 @@ use security::Interface;
 use tls::Socket;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tower_service::Service;
@@ -117,14 +121,20 @@ pub struct Server {
 struct Front {
     probes: Probes,
     api: watch::Sender<Option<(Gateway, Router)>>,
-    room: Semaphore,
+}
+
+/// The limits of the connections to the API, or to one port for webhooks.
+struct Room {
+    connections: Semaphore,
     partial: Semaphore,
-    probe_room: Semaphore,
+    probes: Semaphore,
+    is_for_webhooks: bool,
 }
 
 /// A connection's permits.
 struct Admission<'a> {
-    _room: SemaphorePermit<'a>,
+    room: &'a Room,
+    _permit: SemaphorePermit<'a>,
     /// Held until the head of the first request is complete.
     partial: Option<SemaphorePermit<'a>>,
     /// The connection is beyond the limit, and closes after its probe.
@@ -137,17 +147,21 @@ impl Server {
     /// # Errors
     /// If a listener's address cannot be read.
     pub fn start(listeners: Vec<Listener>, parts: ProbeParts, stop: watch::Receiver<bool>) -> io::Result<Self> {
+        let api_room = Arc::new(Room::for_api(&parts.limits));
         let front = Arc::new(Front {
-            room: Semaphore::new(parts.limits.connections_max.max(1)),
-            partial: Semaphore::new(parts.limits.connections_max.div_ceil(PARTIAL_SHARE).max(1)),
-            probe_room: Semaphore::new(PROBE_CONNECTIONS_MAX),
             probes: Probes::new(parts),
             api: watch::Sender::new(None),
         });
         let mut tasks = JoinSet::new();
         for listener in listeners {
             tracing::info!(address = %listener.socket.local_addr()?, "serving HTTP");
-            tasks.spawn(accept(listener, front.clone(), stop.clone()));
+            let (room, lobby) = if listener.is_for_webhooks {
+                let seats = front.limits().unverified_connections_max();
+                (Arc::new(Room::for_webhooks(seats)), Lobby::with_seats(seats))
+            } else {
+                (api_room.clone(), Lobby::default())
+            };
+            tasks.spawn(accept(listener, room, lobby, front.clone(), stop.clone()));
         }
         Ok(Server { front, stop, tasks })
     }
@@ -229,32 +243,6 @@ impl Front {
         self.api.borrow().as_ref().map(|(_, router)| router.clone())
     }
 
-    /// Waits until the client has begun a request, and then for room. `None` if it sends none.
-    async fn admission(&self, stream: &mut Socket) -> Option<Admission<'_>> {
-        let begun = async {
-            let judge = |piece: &[u8]| (piece.windows(4).any(|end| end == b"\r\n\r\n"), is_probe(piece));
-            let (has_head, is_probe) = stream.peek(judge).await.ok()?;
-            let partial = if has_head {
-                None
-            } else {
-                self.partial.acquire().await.ok()
-            };
-            Some((partial, has_head && is_probe))
-        };
-        let (partial, is_probe) = timeout(self.limits().header_wait_max, begun).await.ok()??;
-
-        let (room, is_for_probe) = tokio::select! {
-            biased;
-            room = self.room.acquire() => (room, false),
-            room = self.probe_room.acquire(), if is_probe => (room, true),
-        };
-        Some(Admission {
-            _room: room.ok()?,
-            partial,
-            is_for_probe,
-        })
-    }
-
     /// Answers probes, and lets other requests wait for the API.
     async fn answer_early(&self, request: Request, ends: &ConnectionEnds) -> Result<Response, Infallible> {
         let (head, body) = request.into_parts();
@@ -266,6 +254,58 @@ impl Front {
             Some(mut router) => router.call(Request::from_parts(head, body)).await,
             None => Ok(self.probes.unavailable()),
         }
+    }
+}
+
+impl Room {
+    fn for_api(limits: &Limits) -> Self {
+        Room {
+            connections: Semaphore::new(limits.connections_max.max(1)),
+            partial: Semaphore::new(limits.connections_max.div_ceil(PARTIAL_SHARE).max(1)),
+            probes: Semaphore::new(PROBE_CONNECTIONS_MAX),
+            is_for_webhooks: false,
+        }
+    }
+
+    /// The connections in a lobby with so many seats can fill only half of it.
+    fn for_webhooks(seats: usize) -> Self {
+        Room {
+            connections: Semaphore::new(2 * seats),
+            partial: Semaphore::new(seats),
+            probes: Semaphore::new(0),
+            is_for_webhooks: true,
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.connections.available_permits() == 0
+    }
+
+    /// Waits until the client has begun a request, and then for room. `None` if it sends none.
+    async fn admission(&self, stream: &mut Socket, limits: &Limits) -> Option<Admission<'_>> {
+        let begun = async {
+            let judge = |piece: &[u8]| (piece.windows(4).any(|end| end == b"\r\n\r\n"), is_probe(piece));
+            let (has_head, is_probe) = stream.peek(judge).await.ok()?;
+            let partial = if has_head {
+                None
+            } else {
+                self.partial.acquire().await.ok()
+            };
+            Some((partial, has_head && is_probe))
+        };
+        let (partial, is_probe) = timeout(limits.header_wait_max, begun).await.ok()??;
+
+        let (permit, is_for_probe) = tokio::select! {
+            biased;
+            permit = self.connections.acquire() => (permit, false),
+            permit = self.probes.acquire(), if is_probe => (permit, true),
+        };
+        Some(Admission {
+            room: self,
+            _permit: permit.ok()?,
+            partial,
+            is_for_probe,
+        })
     }
 }
 
@@ -282,8 +322,14 @@ fn is_webhook(path: &str) -> bool {
 }
 
 /// Accepts connections on one listener. Returns once they have all closed after shutdown.
-async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver<bool>) {
-    let (mut connections, mut lobby) = (JoinSet::new(), Lobby::default());
+async fn accept(
+    listener: Listener,
+    room: Arc<Room>,
+    mut lobby: Lobby,
+    front: Arc<Front>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
             biased;
@@ -296,7 +342,7 @@ async fn accept(listener: Listener, front: Arc<Front>, mut stop: watch::Receiver
                     stream,
                     seat,
                     listener.gate.clone(),
-                    listener.is_for_webhooks,
+                    room.clone(),
                     front.clone(),
                     stop.clone(),
                 )
@@ -321,7 +367,7 @@ async fn admit(
     stream: TcpStream,
     seat: Seat,
     gate: Arc<Gate>,
-    is_for_webhooks: bool,
+    room: Arc<Room>,
     front: Arc<Front>,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -346,22 +392,30 @@ async fn admit(
     };
     let admission = tokio::select! {
         biased;
-        admission = front.admission(&mut stream) => match admission {
+        admission = room.admission(&mut stream, front.limits()) => match admission {
             Some(admission) => admission,
             None => return tracing::debug!(%remote, "closing HTTP connection that sent no request"),
         },
         () = stopped(&mut stop) => return,
     };
-    drop(seat);
     let ends = ConnectionEnds {
         caller: front.probes.parts.authorizer.identify(remote).via(Interface::Http),
         certified,
         local,
         unsent: Unsent::default(),
-        is_for_webhooks,
+        verified: room.is_for_webhooks.then(Arc::<Notify>::default),
     };
+    let leaving_lobby = pin!(async {
+        if let Some(verified) = &ends.verified {
+            verified.notified().await;
+        }
+        drop(seat);
+        pending::<()>().await;
+    });
+
     // The box keeps the task of a silent connection small.
-    Box::pin(connection(stream, &ends, gate.tls.is_some(), &front, admission, stop)).await;
+    let serving = Box::pin(connection(stream, &ends, gate.tls.is_some(), &front, admission, stop));
+    select(leaving_lobby, serving).await;
 }
 
 async fn connection(
@@ -379,6 +433,7 @@ async fn connection(
         .account()
         .charge(CONNECTION_BYTES + stream.tls_bytes());
     let requests = &AtomicU64::new(0);
+    let room = admission.room;
     let partial = &Mutex::new(admission.partial);
     let (receipt, was_turned_away) = (&Mutex::new(None::<Receipt>), &AtomicBool::new(false));
     let replace_receipt =
@@ -395,7 +450,7 @@ async fn connection(
         replace_receipt(None);
         request.extensions_mut().insert(ends.clone());
         let answer = match front.router() {
-            _ if ends.is_for_webhooks && !is_webhook(request.uri().path()) => {
+            _ if room.is_for_webhooks && !is_webhook(request.uri().path()) => {
                 let problem =
                     Problem::of_status(StatusCode::NOT_FOUND, format!("this port serves only {HOOKS_PATH}NAME"));
                 std::future::ready(Ok(problem.document())).boxed().right_future()
@@ -410,7 +465,7 @@ async fn connection(
             );
             replace_receipt(response.extensions().get().cloned());
             // Clients that are refused and retry must not keep the last connections.
-            if response.status() == StatusCode::SERVICE_UNAVAILABLE && front.room.available_permits() == 0 {
+            if response.status() == StatusCode::SERVICE_UNAVAILABLE && room.is_full() {
                 response
                     .headers_mut()
                     .insert(CONNECTION, HeaderValue::from_static("close"));
@@ -440,7 +495,7 @@ async fn connection(
                         return None;
                     }
                     // At the connection limit, idle connections must not keep new clients waiting for minutes.
-                    if count > requests_before || front.room.available_permits() > 0 {
+                    if count > requests_before || !room.is_full() {
                         requests_before = count;
                         continue;
                     }

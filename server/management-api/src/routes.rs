@@ -105,6 +105,7 @@ gateway::documented_routes! {
     put "/api/v1/sources/{name}" => sources::apply, Processor(Alter);
     delete "/api/v1/sources/{name}" => sources::delete, Processor(Alter);
     get "/api/v1/sources/{name}/status" => sources::status, Processor(Describe);
+    post "/api/v1/sources/{name}/redrive" => sources::redrive, Processor(Alter);
     get "/api/v1/connections" => connections::list, Filtered;
     post "/api/v1/connections/{name}/check" => connections::check, Connection(Alter);
     get "/api/v1/topics/{topic}/plugins" => topic_plugins::describe, Topic(DescribeConfigs);

@@ -1,9 +1,9 @@
-//! Routes to apply, list and delete sources. `gateway` has the route for their webhooks.
+//! Routes to apply, list and delete sources, and to redrive their dead letters. `gateway` has the route for their webhooks.
 
 use std::time::Duration;
 
 use api::pipeline_plans::{InvalidPipeline, PlannedTopic};
-use api::sources::{SourceFailure, SourceFault, SourcePlan, SourceRequests, SourceStatus, Sources};
+use api::sources::{SourceFailure, SourceFault, SourcePlan, SourceRedriven, SourceRequests, SourceStatus, Sources};
 use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, Request, StatusCode};
@@ -12,11 +12,12 @@ use client::CallContext;
 use deployment::ProcessorName;
 use deployment::source::HOOKS_PATH;
 use gateway::Gateway;
+use gateway::bodies::{SmallBody, expect_nothing};
 use gateway::consumers::Forwarded;
 use gateway::problem::{Document, Problem};
-use gateway::routes::Rule;
 use gateway::routes::forwarding::is_forwarded;
 use gateway::routes::parameters::{Caller, Named, Parameters};
+use gateway::routes::{Rule, webhook};
 use processors::PlanAction;
 use processors::sources::{DeployedSource, Outcome};
 use security::Operation::Describe;
@@ -125,6 +126,29 @@ pub(crate) async fn apply(
 pub(crate) async fn delete(State(gateway): State<Gateway>, named: Named) -> Result<StatusCode, Problem> {
     gateway.plugins.delete_source(&source_name(named)?).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Redrive a source's dead letters
+///
+/// Writes up to 10,000 of them to the source's topic, the oldest first, with its current `key`. One that fails again becomes a new dead
+/// letter, so stop after as many as the first response has counted. A request that fails can have written some, which the next repeats.
+#[utoipa::path(
+    post,
+    path = "/api/v1/sources/{name}/redrive",
+    tag = "sources",
+    operation_id = "redrive_source",
+    params(SourcePath),
+    responses((status = 200, description = "What was sent and what is left", body = SourceRedriven))
+)]
+pub(crate) async fn redrive(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    named: Named,
+    body: SmallBody,
+) -> Result<Json<SourceRedriven>, Problem> {
+    let name = source_name(named)?;
+    expect_nothing(&body)?;
+    webhook::redrive(gateway, context, name).await.map(Json)
 }
 
 /// List sources with their status

@@ -35,15 +35,20 @@ pub struct Seat {
 
 impl Default for Lobby {
     fn default() -> Self {
-        Lobby {
-            seats: Arc::default(),
-            seats_max: SEATS_MAX,
-            entered: 0,
-        }
+        Lobby::with_seats(SEATS_MAX)
     }
 }
 
 impl Lobby {
+    #[must_use]
+    pub fn with_seats(seats_max: usize) -> Self {
+        Lobby {
+            seats: Arc::default(),
+            seats_max,
+            entered: 0,
+        }
+    }
+
     pub fn spawn<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         tasks: &mut JoinSet<()>,

@@ -158,7 +158,7 @@ impl Plugins {
             let cause = self.obstacle_given(&deployed, is_missing)?;
 
             let detail = format!("Source {} fails on node {node}: {cause}.", deployed.name);
-            let remedy = "Remove the cause, or apply the source again. Then let the sender repeat what has failed.";
+            let remedy = "Remove the cause, or apply the source again. Then redrive its dead letters, and let the sender repeat what has failed.";
             Some(Fault::of_cluster(FaultCode::SourceFailed, detail, remedy).caused_by(&[node]))
         })
     }

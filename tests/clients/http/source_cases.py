@@ -35,7 +35,11 @@ def a_source_is_planned_applied_and_deleted():
         status = call("GET", f"{SOURCE}/status", ok=200).json
         equal((2, 1, []), (status["version"], status["requests"]["stored"], status["faults"]))
         equal([status], call("GET", "/api/v1/sources", ok=200).json["sources"])
+
+        call("POST", "/hooks/shop", {"name": 2}, BEARER, ok=202)
+        equal({"sent": 0, "rejected": 1, "skipped": 0, "remaining": 0}, call("POST", f"{SOURCE}/redrive", {}, ok=200).json)
         call("DELETE", SOURCE, ok=204)
+        call("POST", f"{SOURCE}/redrive", {}).problem(404, "unknown_source")
         call("GET", f"{SOURCE}/status").problem(404, "unknown_source")
 
 
@@ -69,3 +73,4 @@ def the_example_of_a_source_gives_the_results_that_its_page_shows():
         page.run("curl")
         equal(page.output(), page.run("topic consume"))
         assert "running" in shell.run(page.inline("millstream source status"))
+        shell.run(page.inline("millstream source redrive"))

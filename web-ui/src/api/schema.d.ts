@@ -1417,6 +1417,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/sources/{name}/redrive": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Redrive a source's dead letters
+         * @description Writes up to 10,000 of them to the source's topic, the oldest first, with its current `key`. One that fails again becomes a new dead
+         *     letter, so stop after as many as the first response has counted. A request that fails can have written some, which the next repeats.
+         */
+        post: operations["redrive_source"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/sources/{name}/status": {
         parameters: {
             query?: never;
@@ -6014,6 +6035,20 @@ export interface components {
              */
             version: number;
         };
+        /** @description The result of a redrive, in numbers of dead letters. */
+        SourceRedriven: {
+            /** @description Refused again. Each is a new dead letter, with its new reason. */
+            rejected: number;
+            /**
+             * Format: int64
+             * @description Left for the next request, without those that this one has rejected.
+             */
+            remaining: number;
+            /** @description Stored in the source's topic. */
+            sent: number;
+            /** @description Passed over, because they are no webhooks. */
+            skipped: number;
+        };
         /** @description The requests since each node started. */
         SourceRequests: {
             /**
@@ -9890,6 +9925,38 @@ export interface operations {
             };
         };
     };
+    redrive_source: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The source's name. */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description What was sent and what is left */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SourceRedriven"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     source_status: {
         parameters: {
             query?: never;
@@ -12348,6 +12415,15 @@ export interface operations {
             };
             /** @description The body is larger than the topic allows */
             413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The source's owner is over its quota */
+            429: {
                 headers: {
                     [name: string]: unknown;
                 };

@@ -157,7 +157,8 @@ impl Pass {
         let (mut head, mut body) = request.into_parts();
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
         let path = path.map_err(|rejection| Problem::invalid(format!("invalid path: {}", rejection.body_text())))?;
-        let needs_lease = rule != Rule::Open && !MONITORING_PATHS.contains(&head.uri.path());
+        // A webhook needs the lease for the owner of its source, and its handler counts the failure.
+        let needs_lease = !matches!(rule, Rule::Open | Rule::Signed) && !MONITORING_PATHS.contains(&head.uri.path());
         let check_lease = || gateway.client.authorizer().check_lease(&caller, monotonic);
         if needs_lease && check_lease().is_err() {
             Box::pin(await_renewal(check_lease)).await.map_err(outdated)?;

@@ -61,7 +61,7 @@ fn kind_of(request: &Request) -> Option<QuotaKind> {
     }
 }
 
-fn refusal(caller: &CallContext, budget: &Budget) -> Option<Response> {
+pub(super) fn refusal(caller: &CallContext, budget: &Budget) -> Option<Response> {
     let seconds = Some(budget.delay()).filter(|it| !it.is_zero())?.as_secs() + 1;
     let (key, rate) = (budget.quota.kind().key(), budget.quota.rate());
     let detail = format!(

@@ -7,48 +7,39 @@
 //! - A 2xx means that all in-sync replicas have the webhook. Some senders never repeat one, so one that its topic refuses is kept too.
 //! - A caller without the secret learns only that the source exists.
 
+mod destination;
+
+use std::sync::Arc;
 use std::time::Duration;
 
+use api::sources::SourceRedriven;
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use client::ProduceRecord;
-use client::clock::now;
-use connector::{Claim, Unverified, Webhook};
+use axum::response::{IntoResponse, Response};
+use client::CallContext;
+use client::clock::{monotonic, now};
+use connector::{BodyDigest, Claim, Sender, Unverified, Webhook};
 use deployment::ProcessorName;
-use deployment::dead_letter::{PROCESSOR, REASON};
-use model::TopicName;
-use model::record_batch::RecordHeader;
-use processors::coders::Role;
+use deployment::dead_letter::REASON;
+use network::lease::await_renewal;
 use processors::sources::{DeployedSource, Outcome};
-use serde::Serialize;
-use serde::de::IgnoredAny;
-use tokio::time::timeout;
-use utoipa::ToSchema;
+use security::quotas::QuotaKind;
+use tokio::time::{sleep, timeout};
 
-use super::outgoing::{Outgoing, WriteFormats};
+use self::destination::{Destination, Oversized, StoredWebhook};
 use super::parameters::Named;
+use super::quotas;
+use crate::authentication::outdated;
 use crate::bodies::{RawBytes, WebhookBody};
+use crate::connection::ConnectionEnds;
 use crate::gateway::Gateway;
-use crate::problem::{Document, Problem, RecordProblem};
+use crate::problem::{Document, Problem};
 
 /// GitHub waits ten seconds for an answer, and looking for the source can take two.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(7_500);
-
-/// Where a webhook is stored.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct StoredWebhook {
-    topic: String,
-    partition: i32,
-    offset: i64,
-}
-
-/// A verified webhook on its way.
-struct Arrival<'a> {
-    gateway: &'a Gateway,
-    deployed: &'a DeployedSource,
-    webhook: Webhook,
-}
+/// A webhook waits this long for its owner's quota before it is refused. That counts as part of its write.
+const QUOTA_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Take a webhook
 ///
@@ -66,6 +57,7 @@ struct Arrival<'a> {
         (status = 202, description = "It is stored as a dead letter", body = StoredWebhook),
         (status = 401, description = "The signature is missing or wrong", body = Document),
         (status = 413, description = "The body is larger than the topic allows", body = Document),
+        (status = 429, description = "The source's owner is over its quota", body = Document),
         (status = 503, description = "Repeat the request. The first one may be stored too", body = Document),
     )
 )]
@@ -73,9 +65,16 @@ pub(crate) async fn take(
     State(gateway): State<Gateway>,
     Named(name): Named,
     request: Request,
-) -> Result<(StatusCode, Json<StoredWebhook>), Problem> {
+) -> Result<Response, Problem> {
     let name = ProcessorName::new(name).map_err(|error| Problem::not_found("unknown_source", error.to_string()))?;
-    let deployed = gateway.plugins.find_source(&name)?;
+    let deployed = match gateway.plugins.find_source(&name) {
+        Ok(deployed) => deployed,
+        Err(unknown) => {
+            // A node that has lost its cluster may only have missed the source, and a sender gives up after a 404.
+            await_lease(&gateway, &ConnectionEnds::of(request.extensions()).caller.clone()).await?;
+            return Err(unknown.into());
+        }
+    };
     let sender = gateway.plugins.admit_to_source(&deployed).map_err(|cause| {
         deployed.count_failure(Outcome::Failed, cause);
         Problem::unavailable(
@@ -85,40 +84,128 @@ pub(crate) async fn take(
     })?;
 
     let taken = async {
-        let headers = request.headers().clone();
-        let header = |name: &str| headers.get(name)?.to_str().ok();
-        let scheme = deployed.source.verify;
-        let claim = Claim::read(scheme, &header, now()).map_err(unverified)?;
-        let body = WebhookBody::read(request, &gateway).await?;
-        sender.verify(&claim, &body.bytes).map_err(unverified)?;
-        let body = body.decompressed(&gateway).await?;
-
-        let arrival = Arrival {
-            gateway: &gateway,
-            deployed: &deployed,
-            webhook: Webhook::new(scheme, &header, body.bytes.clone()),
-        };
+        let (webhook, _body) = read_verified(&gateway, &deployed, &sender, request).await?;
         let late = || {
             Problem::unavailable(
                 "not_stored",
                 "the topic's replicas have not acknowledged the webhook in time",
             )
         };
-        timeout(WRITE_WAIT_MAX, arrival.store()).await.map_err(|_| late())?
+        timeout(WRITE_WAIT_MAX, store(&gateway, &deployed, webhook))
+            .await
+            .map_err(|_| late())?
     };
 
-    match taken.await {
-        Ok((status, stored)) => Ok((status, Json(stored))),
-        Err(problem) => {
-            let outcome = match problem.status() {
-                StatusCode::UNAUTHORIZED => Outcome::Unverified,
-                StatusCode::PAYLOAD_TOO_LARGE => Outcome::TooLarge,
-                _ => Outcome::Failed,
-            };
-            deployed.count_failure(outcome, summary_of(&problem));
-            Err(problem)
-        }
+    taken.await.inspect_err(|problem| {
+        let outcome = match problem.status() {
+            StatusCode::UNAUTHORIZED => Outcome::Unverified,
+            StatusCode::PAYLOAD_TOO_LARGE => Outcome::TooLarge,
+            _ => Outcome::Failed,
+        };
+        deployed.count_failure(outcome, summary_of(problem));
+    })
+}
+
+/// Stores the dead letters of a source again, as `caller`. Those that fail once more become new dead letters.
+///
+/// # Errors
+/// If the source is unknown, the caller lacks a right, or a topic cannot be read or written.
+pub async fn redrive(gateway: Gateway, caller: CallContext, name: ProcessorName) -> Result<SourceRedriven, Problem> {
+    let plugins = gateway.plugins.clone();
+    let writer = caller.clone();
+    let store = move |deployed: Arc<DeployedSource>, webhooks: Vec<Webhook>| async move {
+        let destination = Destination {
+            gateway: &gateway,
+            deployed: &deployed,
+            writer: &writer,
+        };
+        let stored = destination.store(&webhooks, Oversized::Keep).await?;
+        Ok::<_, Problem>(stored.iter().filter(|stored| stored.is_dead_letter).count())
+    };
+
+    let done = plugins.redrive_source(caller, name, store).await??;
+    Ok(SourceRedriven {
+        sent: done.sent,
+        rejected: done.rejected,
+        skipped: done.skipped,
+        remaining: done.remaining,
+    })
+}
+
+/// The body holds the memory of the webhook.
+async fn read_verified(
+    gateway: &Gateway,
+    deployed: &DeployedSource,
+    sender: &Sender,
+    request: Request,
+) -> Result<(Webhook, WebhookBody), Problem> {
+    let verified = ConnectionEnds::of(request.extensions()).verified.clone();
+    let headers = request.headers().clone();
+    let header = |name: &str| headers.get(name)?.to_str().ok();
+    let scheme = deployed.source.verify;
+
+    let claim = Claim::read(scheme, &header, now()).map_err(unverified)?;
+    let body = WebhookBody::read(request, gateway).await?;
+    sender.verify(&claim, &body.bytes).map_err(unverified)?;
+    if let Some(verified) = verified {
+        verified.notify_one();
     }
+
+    let digest = BodyDigest::of(scheme, &body.bytes);
+    let body = body.decompressed(gateway).await?;
+    Ok((Webhook::new(scheme, &header, body.bytes.clone(), digest), body))
+}
+
+async fn store(gateway: &Gateway, deployed: &DeployedSource, webhook: Webhook) -> Result<Response, Problem> {
+    await_lease(gateway, &deployed.owner).await?;
+    if let Some(refusal) = await_quota(gateway, deployed, webhook.value.len()).await {
+        let reason = format!("its owner is over the quota {}", QuotaKind::ProducedBytes.key());
+        deployed.count_failure(Outcome::Failed, reason);
+        return Ok(refusal);
+    }
+
+    let destination = Destination {
+        gateway,
+        deployed,
+        writer: &deployed.owner,
+    };
+    let mut stored = destination.store(&[webhook], Oversized::Refuse).await?;
+    let stored = stored.pop().expect("each webhook is stored somewhere");
+    if !stored.is_dead_letter {
+        deployed.count_stored();
+        return Ok(Json(stored).into_response());
+    }
+
+    let topic = deployed.name.dead_letter_topic();
+    let reason = format!("it became a dead letter in {topic}, whose header `{REASON}` has the cause");
+    deployed.count_failure(Outcome::Rejected, reason);
+    Ok((StatusCode::ACCEPTED, Json(stored)).into_response())
+}
+
+async fn await_lease(gateway: &Gateway, caller: &CallContext) -> Result<(), Problem> {
+    let check = || gateway.client.authorizer().check_lease(caller, monotonic);
+    await_renewal(check).await.map_err(outdated)
+}
+
+/// Returns the refusal if the wait would be too long. Only a verified webhook is charged, or strangers could use the quota up.
+async fn await_quota(gateway: &Gateway, deployed: &DeployedSource, size_bytes: usize) -> Option<Response> {
+    let DeployedSource { name, owner, .. } = deployed;
+    let quotas = gateway.client.quotas()?;
+    let budget = quotas.budget(
+        QuotaKind::ProducedBytes,
+        &owner.principal.name,
+        &format!("source:{name}"),
+    )?;
+
+    let delay = budget.delay();
+    if delay > QUOTA_WAIT_MAX {
+        return quotas::refusal(owner, &budget);
+    }
+    budget.charge(size_bytes);
+    if !delay.is_zero() {
+        sleep(delay).await;
+    }
+    None
 }
 
 fn unverified(cause: Unverified) -> Problem {
@@ -132,111 +219,5 @@ fn summary_of(problem: &Problem) -> String {
             problem.detail().to_owned()
         }
         status => format!("the request has got the status {status}"),
-    }
-}
-
-/// A sender gives up after most errors. But a missing topic or right is not its mistake, and can be corrected.
-fn not_stored(problem: Problem) -> Problem {
-    match problem.status() {
-        StatusCode::PAYLOAD_TOO_LARGE => problem,
-        _ => Problem::unavailable("not_stored", problem.detail()),
-    }
-}
-
-impl Arrival<'_> {
-    async fn store(&self) -> Result<(StatusCode, StoredWebhook), Problem> {
-        let DeployedSource { name, source, .. } = self.deployed;
-        let written = match self.draft().await.map_err(not_stored)? {
-            Ok(record) => self.write(&source.to, record).await?,
-            Err(refusal) => Err(refusal),
-        };
-
-        let refusal = match written {
-            Ok(stored) => {
-                self.deployed.count_stored();
-                return Ok((StatusCode::OK, stored));
-            }
-            Err(refusal) if refusal.is_about_content() && refusal.status != StatusCode::PAYLOAD_TOO_LARGE => refusal,
-            Err(refusal) => return Err(not_stored(Problem::of_record(refusal))),
-        };
-
-        let topic = name.dead_letter_topic();
-        let written = self.write(&topic, self.dead_letter(refusal.detail)).await?;
-        let stored = written.map_err(|refusal| not_stored(Problem::of_record(refusal)))?;
-        let reason = format!("it became a dead letter in {topic}, whose header `{REASON}` has the cause");
-        self.deployed.count_failure(Outcome::Rejected, reason);
-        Ok((StatusCode::ACCEPTED, stored))
-    }
-
-    /// The record after the topic's serdes and its partitioner.
-    async fn draft(&self) -> Result<Result<ProduceRecord, RecordProblem>, Problem> {
-        let DeployedSource { source, owner, key, .. } = self.deployed;
-        let has = |role| self.gateway.coders.bound(&source.to, role).is_some();
-
-        let key = match key {
-            Ok(Some(rule)) => rule
-                .key_of(&self.webhook, now(), has(Role::KeySerde))
-                .map_err(|error| format!("`key` fails: {error}")),
-            Ok(None) => Ok(None),
-            Err(invalid) => Err(invalid.clone()),
-        };
-        let is_json =
-            |bytes| std::str::from_utf8(bytes).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
-        if has(Role::ValueSerde) && !is_json(&self.webhook.value) {
-            return Ok(Err(RecordProblem::invalid(
-                "the value is not JSON, which the topic's serde needs",
-            )));
-        }
-
-        let formats = WriteFormats {
-            key_format: None,
-            value_format: None,
-        };
-        let mut drafts = [key
-            .map(|key| ProduceRecord { key, ..self.record() })
-            .map_err(RecordProblem::invalid)];
-        Outgoing::new(self.gateway, owner, &source.to, &formats)
-            .finish(&mut drafts)
-            .await?;
-        let [draft] = drafts;
-        Ok(draft)
-    }
-
-    fn record(&self) -> ProduceRecord {
-        ProduceRecord {
-            value: Some(self.webhook.value.clone()),
-            headers: self.webhook.headers.clone(),
-            ..ProduceRecord::default()
-        }
-    }
-
-    fn dead_letter(&self, mut reason: String) -> ProduceRecord {
-        plugin::error::shorten(&mut reason);
-        let mut letter = self.record();
-        let added = [(PROCESSOR, self.deployed.name.to_string()), (REASON, reason)];
-        letter.headers.extend(added.map(|(name, text)| RecordHeader {
-            key: name.into(),
-            value: Some(text.into()),
-        }));
-        letter
-    }
-
-    async fn write(
-        &self,
-        topic: &TopicName,
-        record: ProduceRecord,
-    ) -> Result<Result<StoredWebhook, RecordProblem>, Problem> {
-        let producer = self.gateway.producer.for_caller(&self.deployed.owner);
-        let sent = producer.send(topic, vec![record]).await;
-        let outcome = sent
-            .map_err(|error| not_stored(error.into()))?
-            .pop()
-            .expect("each record has an outcome");
-
-        Ok(outcome.map_err(RecordProblem::from).map(|acknowledged| StoredWebhook {
-            topic: topic.to_string(),
-            partition: acknowledged.partition.get(),
-            offset: acknowledged.offset.get(),
-        }))
     }
 }

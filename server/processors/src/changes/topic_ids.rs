@@ -65,17 +65,20 @@ fn entries_with_new_ids(plugins: &Plugins) -> Vec<Entry> {
         }
     }
 
-    for Deployed {
-        name, mut deployment, ..
-    } in plugins.processors()
-    {
+    let sources = plugins.sources().into_iter().map(|deployed| deployed.name.clone());
+    for name in sources.chain(plugins.processors().into_iter().map(|deployed| deployed.name)) {
         if let Some(mut progress) = plugins.deployments.redrive_progress(&name)
             && let Some(id) = new_id(&name.dead_letter_topic(), progress.topic_id.parse().ok())
         {
             progress.topic_id = id.to_string();
-            add(DeploymentsKey::Redrive(name.clone()), encode_value(&progress));
+            add(DeploymentsKey::Redrive(name), encode_value(&progress));
         }
+    }
 
+    for Deployed {
+        name, mut deployment, ..
+    } in plugins.processors()
+    {
         let stored = deployment.changelog_id.as_ref().and_then(|id| id.parse().ok());
         if let Some(id) = new_id(&name.changelog_topic(), stored) {
             Arc::make_mut(&mut deployment).changelog_id = Some(id.to_string());

@@ -34,7 +34,7 @@ use crate::written::written_bounds;
 
 /// The most dead letters of one request, and their size.
 pub const LETTERS_MAX: usize = 10_000;
-const LETTER_BYTES_MAX: usize = 16 << 20;
+pub(super) const LETTER_BYTES_MAX: usize = 16 << 20;
 /// How far after the start of an unconfirmed attempt its copies are looked for, in each partition.
 const SEARCHED_OFFSETS_MAX: i64 = 1_000_000;
 /// The most unconfirmed attempts that are remembered. Attempts without a copy in the input are forgotten.
@@ -330,7 +330,7 @@ fn check_upsert(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Erro
 }
 
 /// In a compacted topic, the copy of an old record would replace the newest record of its key.
-async fn check_input(client: &Client, context: &CallContext, input: &TopicName) -> Result<(), Error> {
+pub(super) async fn check_input(client: &Client, context: &CallContext, input: &TopicName) -> Result<(), Error> {
     let keys = ["cleanup.policy".to_owned()];
     let entries = client
         .describe_configs(context, &ConfigResource::Topic(input.clone()), Some(&keys))
