@@ -34,7 +34,7 @@ pipelines:
   remind:
     from: orders
     steps:
-      - delay: { until: 'timestamp + duration("DELAY")' }
+      - delay: { until: 'timestamp + duration("4s")' }
       - filter: value.item != "none"
     to: reminders
 """
@@ -134,19 +134,15 @@ def jobs_outlast_the_death_of_each_of_three_nodes(cluster, _admin):
 @java_scenario
 def a_restarted_worker_decodes_the_waiting_records_and_passes_their_bytes_on(cluster, _admin):
     with worker_with_registry(cluster) as (worker, pipelines, registry):
-        first = register_text_field(registry, "orders-value", "item")
-        sent = [avro_bytes(first, "none"), avro_bytes(first, "tea")]
-        pipelines.apply(REMINDERS.replace("DELAY", f"{LEAD_MS}ms"))
+        # A task would load the subject for its own sake if that had existed at this moment.
+        pipelines.apply(REMINDERS)
+        schema_id = register_text_field(registry, "orders-value", "item")
+        sent = [avro_bytes(schema_id, "none"), avro_bytes(schema_id, "tea")]
         write(pipelines, "orders", *sent)
         pipelines.wait("remind", "has the records", lambda status: delay_of(status)["received"] == 2)
         pipelines.command("pipeline", "pause", "remind")
-
-        # The task loads the latest schema for its own sake, so the waiting records must have an earlier one.
-        fields = [{"name": "item", "type": "string"}, {"name": "note", "type": "string", "default": ""}]
-        registry.api("POST", "/subjects/orders-value/versions", {"schema": json.dumps({"type": "record", "name": "Row", "fields": fields})})
         worker.stop()
         worker.start()
-        pipelines.apply(REMINDERS.replace("DELAY", "1s"))
         pipelines.command("pipeline", "resume", "remind")
 
         status = pipelines.wait("remind", "has passed the records on", lambda status: status["steps"][1]["received"] == 2)
