@@ -138,6 +138,7 @@ pub(crate) async fn delete(State(gateway): State<Gateway>, named: Named) -> Resu
     tag = "sources",
     operation_id = "redrive_source",
     params(SourcePath),
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses((status = 200, description = "What was sent and what is left", body = SourceRedriven))
 )]
 pub(crate) async fn redrive(
