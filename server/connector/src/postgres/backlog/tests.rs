@@ -1,3 +1,5 @@
+//! Runs a task against a model of the database, through crashes, lost answers, rivals and failovers.
+
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
