@@ -112,7 +112,7 @@ def values_arrive_as_their_columns_need_them(cluster, _admin):
         CREATE DOMAIN moment AS timestamp NOT NULL DEFAULT '2000-01-01';
         CREATE TABLE "My Shop"."All""; --" (
             id bigint GENERATED ALWAYS AS IDENTITY, orderId text, state text NOT NULL DEFAULT 'new', at moment, zoned timestamptz,
-            times timestamp[], data bytea, amount numeric, short varchar(3), details jsonb, "a""); --" text,
+            times timestamp[], data bytea, amount numeric, short varchar(3), details jsonb, "a""); --" text, words tsvector,
             doubled numeric GENERATED ALWAYS AS (2 * amount) STORED
         );
         CREATE VIEW shown AS SELECT * FROM "My Shop"."All""; --";
@@ -127,6 +127,7 @@ def values_arrive_as_their_columns_need_them(cluster, _admin):
         "long": {"short": "abcd"},
         "null": {"state": None},
         "generated": {"doubled": 1},
+        "syntax": {"words": "'open"},
         "list": [1],
         "tombstone": None,
         "last": {"state": "paid"},
@@ -138,7 +139,7 @@ def values_arrive_as_their_columns_need_them(cluster, _admin):
 
         causes = {
             "unknown": "no column `colour`", "zero": "22P05", "long": "too long", "null": "not-null", "generated": "generates",
-            "list": "not a JSON object", "tombstone": "`upsert`",
+            "syntax": "tsvector", "list": "not a JSON object", "tombstone": "`upsert`",
         }  # fmt: skip
         equal(sorted(causes), sorted(key for key, _reason in sinks.letters("all")), "the keys of the dead letters")
         for key, cause in causes.items():
@@ -161,8 +162,10 @@ def values_arrive_as_their_columns_need_them(cluster, _admin):
 def an_outage_or_an_exception_makes_no_dead_letters(cluster, _admin):
     table = """
         CREATE TABLE events (n int);
-        CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'not number %', NEW.n; END $$;
+        CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'not number %', NEW.n USING ERRCODE = '42601'; END $$;
         CREATE TRIGGER refuse BEFORE INSERT ON events FOR EACH ROW WHEN (NEW.n = 37) EXECUTE FUNCTION refuse();
+        CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE check_violation USING MESSAGE = 'from another table'; END $$;
+        CREATE TRIGGER tell BEFORE INSERT ON events FOR EACH ROW WHEN (NEW.n = 99) EXECUTE FUNCTION tell();
     """
     with with_database(cluster, table) as (sinks, database):
         sinks.create("events")
@@ -172,14 +175,17 @@ def an_outage_or_an_exception_makes_no_dead_letters(cluster, _admin):
         contains(sinks.command("sink", "status", "events"), "cannot connect")
 
         database.start()
-        status = sinks.wait("events", "waits at the exception", lambda status: "P0001" in json.dumps(status["warnings"]))
+        status = sinks.wait("events", "waits at the exception", lambda status: "42601" in json.dumps(status["warnings"]))
         equal((37, 0), (status["tasks"][0]["position"], status["rejected"]), "the position and the dead letters")
         contains(status["attempts"][0]["answer"], "not number 37")
-        assert "number 37" not in json.dumps(status["warnings"]), "a warning quotes the record"
+        public = json.dumps([status["warnings"], status["attempts"][0]["error"]]) + cluster.brokers[0].log()
+        assert "number 37" not in public, "a text for everybody quotes the record"
 
         sinks.command("sink", "skip", "events")
-        equal(["37"], list(sinks.reasons("events")), "the keys of the dead letters")
-        equal([n for n in range(100) if n != 37], column(database, "SELECT n FROM events ORDER BY n"), "the rows")
+        reasons = sinks.reasons("events")
+        equal(["37", "99"], list(reasons), "the keys of the dead letters")
+        equal("the database answers with SQLSTATE 23514: a constraint is violated", reasons["99"], "the reason from a trigger")
+        equal([n for n in range(99) if n != 37], column(database, "SELECT n FROM events ORDER BY n"), "the rows")
 
 
 @scenario

@@ -4,6 +4,8 @@
 //! write .millstream-drafts/HASH-RANDOM.draft ──► sync it ──► link it to its name ──► sync the directories ──► remove the draft
 //! ```
 //! A link never replaces a file, also over NFS. A draft has neither the name nor the directory of its object, so no reader takes it for one.
+//!
+//! Other programs may write to the directory too. So no symbolic link below it is followed, and only drafts are ever removed.
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -13,6 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, linkat, mkdirat, openat, statat, unlinkat};
+use rustix::io::Errno;
 use tokio::sync::Semaphore;
 
 use crate::bucket::OBJECT_BYTES_MAX;
@@ -21,6 +25,7 @@ use crate::{Creation, Error, ObjectName};
 pub(crate) const DRAFTS: &str = ".millstream-drafts";
 /// The writer of an older draft is taken for dead. If it lives, its write fails and is repeated.
 pub(crate) const DRAFT_AGE_MAX: Duration = Duration::from_secs(3600);
+const DRAFT_SUFFIX: &str = ".draft";
 const SWEPT_DRAFTS_MAX: usize = 1_000;
 /// A call to a mount that hangs keeps its thread, even if its caller has given up.
 const THREADS_MAX: usize = 8;
@@ -45,8 +50,11 @@ impl Directory {
     }
 
     pub(crate) async fn read(&self, name: &ObjectName) -> Result<Bytes, Error> {
-        let path = self.root.join(name.as_str());
-        self.on_thread(move || read(&path)).await
+        let root = self.root.clone();
+        let name = name.clone();
+        let reading =
+            move || read(&root, &name).map_err(|error| Error::of_file("read", &root.join(name.as_str()), &error));
+        self.on_thread(reading).await
     }
 
     async fn on_thread<T: Send + 'static>(
@@ -64,31 +72,84 @@ impl Directory {
 
 fn create(root: &Path, name: &ObjectName, content: &[u8]) -> Result<Creation, Error> {
     let path = root.join(name.as_str());
-    let directory = path.parent().expect("a name has a part");
-    let drafts = root.join(DRAFTS);
-    for needed in [&drafts, directory] {
-        fs::create_dir_all(needed).map_err(|error| Error::of_file("create", needed, &error))?;
-    }
+    let (folders, file_name) = split(name);
+    let make = |folders: &str| {
+        let made = fs::create_dir_all(root).and_then(|()| descend(root, folders, true));
+        made.map_err(|error| Error::of_file("create", &root.join(folders), &error))
+    };
+    let drafts = make(DRAFTS)?.pop().expect("it has at least the root");
+    let directories = make(folders)?;
+    let directory = directories.last().expect("it has at least the root");
 
     let prefix = draft_prefix(name);
-    let random = getrandom::u64()
-        .map_err(|error| Error::of_file("name a file in", &drafts, &io::Error::other(error.to_string())))?;
-    let draft = drafts.join(format!("{prefix}{random:016x}.draft"));
-    let linked = write_synced(&draft, content).and_then(|()| fs::hard_link(&draft, &path));
+    let random =
+        getrandom::u64().map_err(|error| Error::of_file("write", &path, &io::Error::other(error.to_string())))?;
+    let draft = format!("{prefix}{random:016x}{DRAFT_SUFFIX}");
+    let written = write_synced(&drafts, &draft, content);
+    let linked = written.and_then(|()| Ok(linkat(&drafts, &draft, directory, file_name, AtFlags::empty())?));
     // A draft that stays is swept later.
-    let _ = fs::remove_file(&draft);
+    let _ = unlinkat(&drafts, &draft, AtFlags::empty());
 
     let creation = match linked {
         Ok(()) => Creation::Created,
         // A rival that has won may also have swept the draft.
-        Err(_) if path.is_file() => Creation::Exists,
+        Err(_) if open_file(directory, file_name).is_ok() => Creation::Exists,
         Err(error) => return Err(Error::of_file("write", &path, &error)),
     };
 
     // The writer of an existing file may have died before this step.
-    sync_directories(root, directory)?;
+    sync_directories(root, &directories).map_err(|error| Error::of_file("sync", &root.join(folders), &error))?;
     sweep(&drafts, &prefix);
     Ok(creation)
+}
+
+fn split(name: &ObjectName) -> (&str, &str) {
+    name.as_str().rsplit_once('/').unwrap_or(("", name.as_str()))
+}
+
+/// Opens the root and each of the folders below it, in that order.
+fn descend(root: &Path, folders: &str, creates: bool) -> io::Result<Vec<File>> {
+    let mut opened = vec![File::open(root)?];
+    for folder in folders.split('/').filter(|folder| !folder.is_empty()) {
+        let parent = opened.last().expect("it has the root");
+        if creates
+            && let Err(errno) = mkdirat(parent, folder, Mode::from_raw_mode(0o777))
+            && errno != Errno::EXIST
+        {
+            return Err(errno.into());
+        }
+        opened.push(open_at(parent, folder, OFlags::DIRECTORY)?);
+    }
+    Ok(opened)
+}
+
+fn open_at(directory: &File, name: &str, flags: OFlags) -> io::Result<File> {
+    let is_link = || {
+        let status = statat(directory, name, AtFlags::SYMLINK_NOFOLLOW);
+        status.is_ok_and(|status| FileType::from_raw_mode(status.st_mode) == FileType::Symlink)
+    };
+
+    match openat(
+        directory,
+        name,
+        flags | OFlags::NOFOLLOW | OFlags::CLOEXEC,
+        Mode::from_raw_mode(0o666),
+    ) {
+        Ok(opened) => Ok(opened.into()),
+        Err(_) if is_link() => Err(io::Error::other(format!(
+            "{name} is a symbolic link, which is not followed"
+        ))),
+        Err(errno) => Err(errno.into()),
+    }
+}
+
+fn open_file(directory: &File, name: &str) -> io::Result<File> {
+    // Opening a pipe would otherwise wait for a writer.
+    let file = open_at(directory, name, OFlags::NONBLOCK)?;
+    if !file.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    Ok(file)
 }
 
 /// All drafts of one object begin with it.
@@ -98,49 +159,53 @@ pub(crate) fn draft_prefix(name: &ObjectName) -> String {
     format!("{:016x}-", hasher.finish())
 }
 
-fn write_synced(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = File::create_new(path)?;
+fn write_synced(directory: &File, name: &str, content: &[u8]) -> io::Result<()> {
+    let mut file = open_at(directory, name, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
     file.write_all(content)?;
     file.sync_all()
 }
 
-/// Any of the directories on the way may be new, also the root.
-fn sync_directories(root: &Path, innermost: &Path) -> Result<(), Error> {
-    for directory in innermost.ancestors() {
-        let synced = File::open(directory).and_then(|opened| opened.sync_all());
-        match synced {
-            Ok(()) => {}
-            Err(error) if directory.starts_with(root) => return Err(Error::of_file("sync", directory, &error)),
-            // One that is closed to this user, or read-only, has not been written by it.
-            Err(_) => break,
-        }
-    }
+/// Any of the directories on the way may be new, also those above the root.
+fn sync_directories(root: &Path, opened: &[File]) -> io::Result<()> {
+    opened.iter().try_for_each(File::sync_all)?;
+
+    // One that is closed to this user, or read-only, has not been written by it.
+    let mut above = root.ancestors().filter(|ancestor| *ancestor != root);
+    let _ = above.try_for_each(|ancestor| File::open(ancestor)?.sync_all());
     Ok(())
 }
 
 /// Removes what crashes have left: the drafts of an object that now exists, and all old ones. A failure loses only space.
-fn sweep(drafts: &Path, finished_prefix: &str) {
-    let entries = fs::read_dir(drafts).into_iter().flatten().flatten();
+fn sweep(drafts: &File, finished_prefix: &str) {
+    let entries = Dir::read_from(drafts).into_iter().flatten().map_while(Result::ok);
     for entry in entries.take(SWEPT_DRAFTS_MAX) {
-        let modified = entry.metadata().and_then(|metadata| metadata.modified());
+        let Some(name) = entry
+            .file_name()
+            .to_str()
+            .ok()
+            .filter(|name| name.ends_with(DRAFT_SUFFIX))
+        else {
+            continue;
+        };
+        let modified = open_file(drafts, name).and_then(|draft| draft.metadata()?.modified());
         let is_old = modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > DRAFT_AGE_MAX));
 
-        if is_old || entry.file_name().to_string_lossy().starts_with(finished_prefix) {
-            let _ = fs::remove_file(entry.path());
+        if is_old || name.starts_with(finished_prefix) {
+            let _ = unlinkat(drafts, name, AtFlags::empty());
         }
     }
 }
 
-fn read(path: &Path) -> Result<Bytes, Error> {
-    let read = File::open(path).and_then(|file| {
-        let size = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
-        if size > OBJECT_BYTES_MAX {
-            return Err(ErrorKind::FileTooLarge.into());
-        }
+fn read(root: &Path, name: &ObjectName) -> io::Result<Bytes> {
+    let (folders, file_name) = split(name);
+    let directory = descend(root, folders, false)?.pop().expect("it has at least the root");
+    let file = open_file(&directory, file_name)?;
+    let size = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
+    if size > OBJECT_BYTES_MAX {
+        return Err(ErrorKind::FileTooLarge.into());
+    }
 
-        let mut content = Vec::with_capacity(size);
-        file.take(size as u64).read_to_end(&mut content)?;
-        Ok(content.into())
-    });
-    read.map_err(|error| Error::of_file("read", path, &error))
+    let mut content = Vec::with_capacity(size);
+    file.take(size as u64).read_to_end(&mut content)?;
+    Ok(content.into())
 }

@@ -120,6 +120,34 @@ async fn the_drafts_of_dead_writers_are_removed() {
 }
 
 #[tokio::test]
+async fn no_symbolic_link_leads_out_of_a_directory() {
+    let outside = TempDir::new().unwrap();
+    let old = outside.path().join("old.draft");
+    let long_ago = SystemTime::now() - 2 * DRAFT_AGE_MAX;
+    File::create(&old).unwrap().set_modified(long_ago).unwrap();
+
+    for (link, target, object) in [
+        (DRAFTS, outside.path(), "a"),
+        ("folder", outside.path(), "folder/old.draft"),
+        ("file", &old, "file"),
+    ] {
+        let directory = TempDir::new().unwrap();
+        std::os::unix::fs::symlink(target, directory.path().join(link)).unwrap();
+        let bucket = in_directory(directory.path());
+
+        assert!(bucket.create(&name(object), "x".into()).await.is_err(), "{link}");
+        assert!(bucket.read(&name(object)).await.is_err(), "{link}");
+    }
+    assert_eq!(
+        (
+            fs::read_dir(outside.path()).unwrap().count(),
+            fs::read(old).unwrap().len()
+        ),
+        (1, 0)
+    );
+}
+
+#[tokio::test]
 async fn a_directory_with_the_name_is_no_object() {
     let directory = TempDir::new().unwrap();
     fs::create_dir(directory.path().join("a")).unwrap();

@@ -12,10 +12,12 @@ mod address;
 mod backlog;
 mod cell;
 mod row;
+mod sqlstate;
 mod table;
 
 pub use address::Address;
-pub use backlog::{Backlog, Blame, MissingPosition, StoredPosition};
+pub use backlog::{Backlog, MissingPosition, StoredPosition};
+pub use sqlstate::{Blame, meaning_of};
 pub use table::{Column, Misfit, Statement, Table};
 
 /// It is in the schema of the sink's table.

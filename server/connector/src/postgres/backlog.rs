@@ -17,16 +17,6 @@ pub struct StoredPosition {
     pub records: i64,
 }
 
-/// What an error of the database says about the records of its statement.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blame {
-    /// One of them can never be written.
-    Record,
-    /// One of them may be the cause, as with a trigger's exception. The task narrows the batch down, so that `skip` finds it, and waits.
-    Unknown,
-    Database,
-}
-
 /// The database had a position for the task, and has none now.
 #[derive(Debug, PartialEq, Eq)]
 pub struct MissingPosition;
@@ -40,20 +30,6 @@ pub struct Backlog {
     /// Where reading goes on, and the latest leader epoch before that.
     read: (i64, Option<i32>),
     batch_max: usize,
-}
-
-impl Blame {
-    #[must_use]
-    pub fn of(sqlstate: &str) -> Self {
-        match sqlstate.get(..2) {
-            // Cardinality, data, constraints, a view's check option, and limits such as the size of an index entry.
-            Some("21" | "22" | "23" | "44" | "54") => Blame::Record,
-            // A smaller batch may finish within the statement's timeout.
-            Some("57") if sqlstate == "57014" => Blame::Unknown,
-            Some("08" | "25" | "53" | "55" | "57" | "58") => Blame::Database,
-            _ => Blame::Unknown,
-        }
-    }
 }
 
 impl Backlog {

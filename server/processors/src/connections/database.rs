@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use client::Connector;
-use connector::postgres::{Address, Blame};
+use connector::postgres::{Address, Blame, meaning_of};
 use model::causes::describe;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -26,8 +26,6 @@ use super::{CHECK_WAIT_MAX, IDLE_TIME_MAX};
 const SESSIONS_MAX: usize = 4;
 /// The message `SSLRequest`: its length, and its code.
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
-/// The messages of these classes of SQLSTATE are about the server, the login or the table, and quote no record.
-const PUBLIC_CLASSES: [&str; 11] = ["08", "25", "28", "3D", "3F", "40", "42", "53", "55", "57", "58"];
 
 pub struct Database {
     pub address: Address,
@@ -53,12 +51,12 @@ struct Link {
 /// Why a statement or a connection has failed.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    /// For any user who may describe the sink.
+    /// For any user who may describe the sink. It has none of the server's words.
     pub(crate) cause: String,
-    /// The server's message, which can quote the record.
-    pub(crate) message: Option<String>,
-    /// It can quote other rows.
-    pub(crate) detail: Option<String>,
+    /// For a user who may read the record. Only PostgreSQL's own messages are in it, because a function's can quote any row.
+    pub(crate) reason: String,
+    /// All that the server has said, for a user who may use the connection.
+    pub(crate) answer: Option<String>,
     pub(crate) blame: Blame,
 }
 
@@ -80,7 +78,7 @@ impl Database {
     /// # Errors
     /// With the cause.
     pub async fn check(&self) -> Result<(), String> {
-        self.open().await.map(drop).map_err(|failure| failure.cause)
+        self.open().await.map(drop).map_err(Failure::into_answer)
     }
 
     /// Waits for its turn.
@@ -178,12 +176,18 @@ impl Session<'_> {
     }
 }
 
+impl Failure {
+    pub(crate) fn into_answer(self) -> String {
+        self.answer.unwrap_or(self.cause)
+    }
+}
+
 impl From<String> for Failure {
     fn from(cause: String) -> Self {
         Failure {
+            reason: cause.clone(),
             cause,
-            message: None,
-            detail: None,
+            answer: None,
             blame: Blame::Database,
         }
     }
@@ -200,16 +204,20 @@ impl From<tokio_postgres::Error> for Failure {
         };
 
         let code = refusal.code().code();
-        let message = format!("the database answers: {} (SQLSTATE {code})", refusal.message());
-        let cause = if PUBLIC_CLASSES.iter().any(|class| code.starts_with(class)) {
-            message.clone()
-        } else {
-            format!("the database answers with SQLSTATE {code}")
+        let cause = match meaning_of(code) {
+            Some(meaning) => format!("the database answers with SQLSTATE {code}: {meaning}"),
+            None => format!("the database answers with SQLSTATE {code}"),
         };
+        let message = format!("the database answers with SQLSTATE {code}: {}", refusal.message());
+        let detail = refusal.detail().map(|detail| format!(". {detail}"));
 
         Failure {
-            message: Some(message),
-            detail: refusal.detail().map(str::to_owned),
+            answer: Some(format!("{message}{}", detail.unwrap_or_default())),
+            reason: if refusal.where_().is_some() {
+                cause.clone()
+            } else {
+                message
+            },
             ..Failure::from(cause)
         }
     }

@@ -73,11 +73,11 @@ async fn check_table(sink: &Sink, postgres: &PostgresSink, database: &Database) 
         let session = database
             .session()
             .await
-            .map_err(|failure| unreachable(&failure.cause))?;
+            .map_err(|failure| unreachable(&failure.into_answer()))?;
         let checked = session.check_sink(postgres).await;
         session.release();
         checked.map_err(|failure| {
-            let cause = failure.message.unwrap_or(failure.cause);
+            let cause = failure.into_answer();
             Error::field("postgres", format!("in sink {}, {cause}", sink.name))
         })
     };

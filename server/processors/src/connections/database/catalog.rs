@@ -1,4 +1,6 @@
 //! Asks the database about the table of a sink.
+//!
+//! A function that takes any type has its schema here, because another user's overload with exact types would otherwise win.
 
 use connector::postgres::{Column, OFFSETS_TABLE, Table};
 use deployment::sink::PostgresSink;
@@ -8,7 +10,8 @@ use tokio_postgres::types::Type;
 use super::{Failure, Session};
 
 const RELATION: &str = "
-    SELECT format('%I.%I', nspname, relname), format('%I.%I', nspname, $2), to_regclass(format('%I.%I', nspname, $2)) IS NOT NULL
+    SELECT pg_catalog.format('%I.%I', nspname, relname), pg_catalog.format('%I.%I', nspname, $2),
+           to_regclass(pg_catalog.format('%I.%I', nspname, $2)) IS NOT NULL
     FROM pg_catalog.pg_class class JOIN pg_catalog.pg_namespace namespace ON namespace.oid = relnamespace
     WHERE class.oid = to_regclass($1) AND relkind IN ('r', 'p', 'f', 'v')";
 
@@ -29,10 +32,10 @@ const UNIQUE_INDEXES: &str = "
 
 /// The first right that the user lacks. `$3` says whether the sink has `upsert`.
 const MISSING_RIGHT: &str = "
-    SELECT needed || ' on ' || $1 FROM unnest(CASE WHEN $3 THEN '{INSERT,SELECT,UPDATE}' ELSE '{INSERT}' END::text[]) needed
+    SELECT needed || ' on ' || $1 FROM pg_catalog.unnest(CASE WHEN $3 THEN '{INSERT,SELECT,UPDATE}' ELSE '{INSERT}' END::text[]) needed
     WHERE NOT has_any_column_privilege($1, needed)
     UNION ALL
-    SELECT needed || ' on ' || $2 FROM unnest('{INSERT,SELECT,UPDATE}'::text[]) needed
+    SELECT needed || ' on ' || $2 FROM pg_catalog.unnest('{INSERT,SELECT,UPDATE}'::text[]) needed
     WHERE NOT has_table_privilege(to_regclass($2), needed)
     UNION ALL
     SELECT 'CREATE on schema ' || relnamespace::regnamespace::text || ', for the table ' || $2 FROM pg_catalog.pg_class

@@ -120,8 +120,11 @@ impl TaskRow {
 }
 
 fn blamed(error: tokio_postgres::Error) -> Failure {
+    let blame = error
+        .as_db_error()
+        .map(|refusal| Blame::of(refusal.code().code(), refusal.where_().is_some()));
     Failure {
-        blame: error.code().map_or(Blame::Database, |code| Blame::of(code.code())),
+        blame: blame.unwrap_or(Blame::Database),
         ..Failure::from(error)
     }
 }

@@ -205,6 +205,11 @@ impl<'a> Delivery<'a> {
 
     /// The inner error is that of the task itself.
     async fn transact(&self, session: &Session<'_>) -> Result<Result<Outcome, Halt>, Failure> {
+        // The wait for the session may have been long.
+        if let Err(halt) = self.subject.connection(Outside::database) {
+            return Ok(Err(halt));
+        }
+
         session.begin().await?;
         let tables = Arc::new(session.tables(self.sink).await?);
         let stored = session.lock_position(&tables, &self.row).await?;
@@ -249,26 +254,19 @@ impl<'a> Delivery<'a> {
             return Ok(());
         }
 
-        let Failure { cause, message, .. } = &failure;
-        let hidden = message
-            .iter()
-            .filter(|message| *message != cause)
-            .chain(&failure.detail);
-        let answer = Vec::from_iter(hidden.map(String::as_str)).join("\n");
+        let answer = failure.answer.unwrap_or_default();
         let offset = Offset::new(first.unwrap_or(self.backlog.fetch_position().0));
         let mut failed = attempt(offset, duration, false, answer.as_bytes());
-        failed.error = Some(cause.clone());
+        failed.error = Some(failure.cause.clone());
 
         if let Some(offset) = first.filter(|_| failure.blame == Blame::Record) {
             self.progress.note(failed, None);
             self.is_failing = false;
             self.waiting_since = Some(monotonic());
-            return self
-                .reject(vec![(offset, message.as_ref().unwrap_or(cause).clone())])
-                .await;
+            return self.reject(vec![(offset, failure.reason)]).await;
         }
 
-        self.progress.note(failed, Some(cause));
+        self.progress.note(failed, Some(&failure.cause));
         self.is_failing = true;
         // `skip` goes by the position in the status.
         self.commit(Vec::new()).await?;
