@@ -130,7 +130,7 @@ def a_silent_topic_gets_its_file_once_with_only_committed_records(cluster, _admi
 def a_file_has_the_lines_of_an_export_and_gives_the_same_bytes_again(cluster, _admin):
     sinks, lake = with_directory(cluster)
     sinks.create_lake()
-    values = [b'{"n": 1.50}', b'{\n  "pretty": true\n}', b" 1", b"null", b"", None, b"\xff\x00", b"\x07", 'a "Zürich"\n'.encode()]
+    values = [b'{"n": 1.50}', b" 1", b"null", b"", None, b"\xff\x00", b"\x07", 'a "Zürich"\n'.encode()]
     headers = [{"name": "a", "value": "b"}, {"name": "a", "value": None}, {"name": "", "name_base64": "/w==", "value_base64": "/g=="}]
     write_bytes(sinks, zip(reversed(values), values, strict=True), headers)
     sinks.wait_counts(len(values))
@@ -141,10 +141,11 @@ def a_file_has_the_lines_of_an_export_and_gives_the_same_bytes_again(cluster, _a
     sinks.command("topic", "load", "copy", lake / name, "--records")
     equal(export(sinks, "orders"), export(sinks, "copy"), "the copy")
 
-    write_bytes(sinks, [(None, rb'{"half an emoji":"\ud83d"}')])
-    sinks.wait_counts(len(values) + 1)
+    write_bytes(sinks, [(None, rb'{"half an emoji":"\ud83d"}'), (None, b'{\r\n  "indented": true\r\n}\n')])
+    sinks.wait_counts(len(values) + 2)
+    equal({"indented": True}, values_of(files_in(lake))[-1], "a value that had several lines")
     query = f"SELECT count(*), count(value) FROM read_json('{lake}/orders/*/*.jsonl.gz', columns = {{value: 'JSON'}})"
-    equal([(len(values) + 1, len(values))], duckdb.sql(query).fetchall(), "the records, and those that are no tombstones")
+    equal([(len(values) + 2, len(values) + 1)], duckdb.sql(query).fetchall(), "the records, and those that are no tombstones")
 
 
 @scenario

@@ -1,6 +1,7 @@
 //! The scheme, the host and the port of an endpoint.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use hyper::Uri;
 
@@ -43,6 +44,10 @@ impl Origin {
             host: host.to_ascii_lowercase(),
             port,
         })
+    }
+
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.host().parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     }
 
     /// For a socket and a certificate.

@@ -156,10 +156,15 @@ impl Credentials {
             }
             Some("web_identity") => {
                 let [role, token_file, endpoint] = WEB_IDENTITY_KEYS;
+                let origin = keys.origin(endpoint)?;
+                if !origin.is_secure && !origin.is_loopback() {
+                    return Err(refused(endpoint, "must have https, because it gets the token"));
+                }
+
                 Ok(Credentials::WebIdentity {
                     role: keys.required(role)?.to_owned(),
                     token_file: keys.required(token_file)?.to_owned(),
-                    endpoint: keys.origin(endpoint)?,
+                    endpoint: origin,
                 })
             }
             Some(_) => Err(refused("credentials", "must be static or web_identity")),
@@ -266,6 +271,13 @@ mod tests {
             let error = Settings::read(STATIC.into_iter().chain([(key, value)])).unwrap_err();
             assert!(error.key == key && !error.to_string().contains("hunter2"), "{error}");
         }
+
+        let in_the_clear = [
+            ("credentials", "web_identity"),
+            ("sts.endpoint", "http://sts.example.com"),
+        ];
+        let error = Settings::read(WEB_IDENTITY.into_iter().chain(in_the_clear)).unwrap_err();
+        assert_eq!(error.key, "sts.endpoint");
 
         let error = Settings::read([("url", "file:///lake"), ("region", "a")]).unwrap_err();
         assert_eq!(error.key, "region");

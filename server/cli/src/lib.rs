@@ -23,6 +23,7 @@ pub mod options;
 pub mod output;
 pub mod pipeline;
 pub mod quota;
+mod redrive;
 pub mod schema;
 pub mod security;
 pub mod sink;

@@ -8,7 +8,7 @@ mod test;
 
 use std::time::Duration;
 
-use api::pipeline_status::{ClosedWindows, Pipelines};
+use api::pipeline_status::{ClosedWindows, PipelineStatus, Pipelines};
 use clap::{Args, Subcommand};
 use deployment::pipeline::PipelineName;
 use hyper::Method;
@@ -16,6 +16,7 @@ use hyper::Method;
 use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
 use crate::output::{print_json, print_line, tell};
+use crate::redrive::Redriven;
 
 pub use self::apply::{ApplyArgs, PlanArgs};
 pub(crate) use self::apply::{apply, plan};
@@ -66,6 +67,11 @@ enum Verb {
     /// The pipeline first processes what its inputs hold. The command returns when the results are committed. Later records for
     /// those windows are late, and newer windows work as before.
     CloseWindows {
+        #[command(flatten)]
+        pipeline: Named,
+    },
+    /// Process the dead letters again. They are copied to the end of the input topic.
+    Redrive {
         #[command(flatten)]
         pipeline: Named,
     },
@@ -124,12 +130,15 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
         Verb::Pause { pipeline } => switch(&api, &pipeline.name, "/pause", "paused").await,
         Verb::Resume { pipeline } => switch(&api, &pipeline.name, "/resume", "resumed").await,
         Verb::CloseWindows { pipeline } => close_windows(api, &pipeline.name).await,
+        Verb::Redrive { pipeline } => redrive(api, &pipeline.name).await,
         Verb::Replay {
             pipeline: Named { name },
             confirm,
             output,
         } => {
-            confirm.confirm(&format!("discarding the state of pipeline {name}"))?;
+            confirm.confirm(&format!(
+                "discarding the state of pipeline {name}, and giving its readers and sinks all results again"
+            ))?;
             let target = path(name.as_str(), "/replay");
             let (_, plan) = api
                 .waiting_for_backlog()
@@ -160,6 +169,30 @@ async fn switch(api: &HttpClient, name: &PipelineName, route: &str, done: &str) 
         .await?;
     tell(&format!("{name} {done}"));
     Ok(())
+}
+
+/// A processor behind a repartition topic refuses, so it is asked only if it has rejected a record.
+async fn redrive(api: HttpClient, name: &PipelineName) -> anyhow::Result<()> {
+    let status: PipelineStatus = document(&api.get(&path(name.as_str(), "/status")).await?)?;
+    let api = api.waiting_longer(CHANGE_WAIT);
+    let mut redriven = Redriven::default();
+    let mut outcome = Ok(());
+
+    for processor in &status.processors {
+        let mut steps = status
+            .steps
+            .iter()
+            .filter(|step| step.processor.as_ref() == Some(&processor.name));
+        if status.inputs.contains(&processor.input) || steps.any(|step| step.rejected > 0) {
+            let route = format!("/api/v1/processors/{}/redrive", processor.name);
+            outcome = outcome.and(redriven.add(&api, &route).await);
+        }
+    }
+
+    let reported = redriven.report(
+        "because one has failed again after a redrive, or belongs to a join's table; correct the pipeline first",
+    );
+    outcome.and(reported)
 }
 
 async fn close_windows(api: HttpClient, name: &PipelineName) -> anyhow::Result<()> {

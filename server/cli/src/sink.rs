@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::bail;
 use api::sinks::{SinkAttempt, SinkStatus, SinkSummary, Sinks, SkipRecord, SkippedRecord};
 use clap::{Args, Subcommand};
 use deployment::ProcessorName;
@@ -14,7 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
-use crate::output::{Table, api_name, cell, counted, one_line, print_json, print_line, printable, tell};
+use crate::output::{Table, api_name, cell, one_line, print_json, print_line, printable, tell};
+use crate::redrive::Redriven;
 use crate::wasm::show::{WARNING_LABEL, fault_paragraph};
 
 /// In addition to `--timeout`, for a request that waits for the turn of another change.
@@ -23,7 +24,7 @@ pub(crate) const CHANGE_WAIT: Duration = Duration::from_secs(60);
 const RESUME_WAIT_MAX: Duration = Duration::from_secs(3);
 const RESUME_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A table shows this much of an answer.
-const ANSWER_CHARACTERS_MAX: usize = 80;
+const ANSWER_CHARACTERS_MAX: usize = 120;
 
 #[derive(Args, Debug)]
 pub struct SinkArgs {
@@ -165,39 +166,12 @@ async fn resume(api: &HttpClient, name: &ProcessorName) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// It handles the dead letters that are there at its start, so a sink that keeps rejecting does not keep it running.
 async fn redrive(api: &HttpClient, name: &ProcessorName) -> anyhow::Result<()> {
-    let mut sent = 0;
-    let mut skipped = 0;
-    let mut total = None;
-
-    let held = loop {
-        let (_, done) = api
-            .send(Method::POST, &path(name, "/redrive"), Payload::Json(json!({})))
-            .await?;
-        let count = |field: &str| done[field].as_u64().unwrap_or(0);
-        sent += count("sent");
-        skipped += count("skipped");
-
-        let total = *total.get_or_insert(sent + skipped + count("remaining"));
-        if count("remaining") == 0 || count("sent") + count("skipped") == 0 || sent + skipped >= total {
-            break count("held");
-        }
-    };
-
-    tell(&format!("{} sent again", counted(sent, "dead letter")));
-    if skipped > 0 {
-        tell(&format!(
-            "{} passed over, for a repeat or a missing content",
-            counted(skipped, "dead letter")
-        ));
-    }
-    ensure!(
-        held == 0,
-        "{} not sent, because one has already failed again after a redrive; to try once more, run `millstream sink resume {name}` first",
-        counted(held, "dead letter")
-    );
-    Ok(())
+    let mut redriven = Redriven::default();
+    redriven.add(api, &path(name, "/redrive")).await?;
+    redriven.report(&format!(
+        "because one has already failed again after a redrive; to try once more, run `millstream sink resume {name}` first"
+    ))
 }
 
 fn summaries(rows: &[SinkSummary]) -> Table<'_, SinkSummary> {
@@ -273,5 +247,5 @@ fn answer(attempt: &SinkAttempt) -> String {
         .answer
         .as_ref()
         .map(|answer| String::from_iter(answer.trim().chars().take(ANSWER_CHARACTERS_MAX)));
-    cell(attempt.error.as_ref().or(start.as_ref()).map(|text| one_line(text)))
+    cell(start.as_ref().or(attempt.error.as_ref()).map(|text| one_line(text)))
 }

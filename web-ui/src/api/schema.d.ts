@@ -312,7 +312,8 @@ export interface paths {
         put?: never;
         /**
          * Check that this node can connect
-         * @description It connects and verifies the certificate. It logs in to a database, but sends no HTTP request.
+         * @description It connects and verifies the certificate. It logs in to a database, but sends no request to a receiver.
+         *     In a bucket or a directory, it writes and reads the object `_millstream_check`.
          */
         post: operations["check_connection"];
         delete?: never;
@@ -3187,7 +3188,7 @@ export interface components {
             /** @description The names of its headers. */
             headers: string[];
             name: string;
-            /** @description The scheme, the host and the port of its URL. Null for the connection of a source. */
+            /** @description The scheme, the host and the port of its URL, or the whole URL of a bucket or a directory. Null for the connection of a source. */
             origin: string | null;
             /** @description How many keys sign or verify its requests, or 1 for a password. */
             secrets: number;

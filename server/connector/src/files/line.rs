@@ -3,7 +3,8 @@
 //! ```text
 //! {"partition":0,"offset":7,"timestamp":1,"key":"a","key_format":"text","value":{"n":1},"value_format":"json","headers":[]}
 //! ```
-//! Only a missing key or value is null. Stored JSON is embedded only if it fits on the line unchanged, and is text otherwise.
+//! Only a missing key or value is null. An object or a list is embedded without its line breaks, because a query must find its
+//! fields. An export keeps those as text. Other stored JSON is embedded only if it fits on the line unchanged.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -70,7 +71,9 @@ impl Field<'_> {
 
         let json = match self {
             Field::StoredKey(_) => None,
-            Field::StoredValue(_) => json_in(text).filter(|json| json.len() == text.len() && !has_line_break(json)),
+            Field::StoredValue(_) => {
+                json_in(text).filter(|json| json.len() == text.len() || json.starts_with(['{', '[']))
+            }
             Field::Decoded(_) | Field::TypedKey(_) => json_in(text),
         };
         if let Some(json) = json {
@@ -254,10 +257,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_field_is_json_only_if_nothing_is_lost() {
+    fn a_field_is_json_only_if_nothing_but_the_layout_is_lost() {
         for (field, expected) in [
             (Field::StoredValue(br#"{"a": 1.50}"#), r#"json {"a": 1.50}"#),
-            (Field::StoredValue(b"[\n1]"), r#"text "[\n1]""#),
+            (Field::StoredValue(b"[\n1]"), "json [1]"),
             (Field::StoredValue(b"1 "), r#"text "1 ""#),
             (Field::StoredValue(b"null"), r#"text "null""#),
             (Field::StoredValue(b""), r#"text """#),
@@ -298,7 +301,12 @@ pub(super) mod tests {
                 "text" => string().into_bytes(),
                 _ => STANDARD.decode(string()).unwrap(),
             };
-            prop_assert_eq!(restored, value);
+            let mut expected = value.clone();
+            if parsed.value_format == "json" {
+                expected = value.trim_ascii().to_vec();
+                expected.retain(|byte| !b"\r\n".contains(byte));
+            }
+            prop_assert_eq!(restored, expected);
         }
     }
 }

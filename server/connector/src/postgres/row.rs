@@ -130,14 +130,10 @@ impl<'a> Row<'a> {
 
     fn add(&mut self, index: usize, json: &[u8]) -> Result<(), Misfit> {
         let column = &self.table.columns[index];
-        let identity = &self.table.identity;
-        let is_identity = identity.contains(&index);
+        self.table.check_writable(index)?;
 
-        if column.is_generated || (column.is_always_identity && !is_identity && !identity.is_empty()) {
-            return Err(Misfit::Generated(column.name.clone()));
-        }
         // Null equals nothing, so each such record would add another row.
-        if is_identity && json == b"null" {
+        if json == b"null" && self.table.identity.contains(&index) {
             return Err(Misfit::NullIdentity(column.name.clone()));
         }
         let converted = self.kinds[index].convert(json);

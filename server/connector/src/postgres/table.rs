@@ -136,6 +136,21 @@ impl Table {
         Ok(runs.into_iter().map(|run| self.statement(run)).collect())
     }
 
+    /// # Errors
+    /// If no record with this field can be written.
+    pub fn check_field(&self, name: &str) -> Result<(), Misfit> {
+        self.check_writable(self.column_for(name)?)
+    }
+
+    pub(super) fn check_writable(&self, index: usize) -> Result<(), Misfit> {
+        let column = &self.columns[index];
+        let is_updated = !self.identity.is_empty() && !self.identity.contains(&index);
+        if column.is_generated || (column.is_always_identity && is_updated) {
+            return Err(Misfit::Generated(column.name.clone()));
+        }
+        Ok(())
+    }
+
     /// SQL turns a name without quotes into lower case, so the field `orderId` also finds the column `orderid`.
     pub(super) fn column_for(&self, name: &str) -> Result<usize, Misfit> {
         let found = self.by_name.get(name);

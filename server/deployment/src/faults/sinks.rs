@@ -214,12 +214,15 @@ impl ProcessorStatus {
         let name = &self.deployed.name;
         if self.deployed.deployment.upserts() {
             return format!(
-                "Correct the table or the pipeline that feeds it. Then {}.",
+                "If a pipeline has written wrong records, correct it and replay it. If the table was wrong, correct that, {}.",
                 way_to_resend(name)
             );
         }
         format!(
-            "Correct the sink or its receiver. `millstream sink redrive {name}` then sends the dead letters again, unless the input is compacted."
+            "Correct the sink or its receiver. `millstream sink redrive {name}` then sends the dead letters again as they are, unless \
+             the input is compacted. If the records are wrong, correct them with a pipeline that reads {}, and give its results a sink \
+             of their own.",
+            name.dead_letter_topic()
         )
     }
 }

@@ -101,6 +101,18 @@ impl ProcessorStatus {
             return Fault { remedy, ..fault };
         }
 
+        let stage = self.deployed.deployment.stage.as_ref();
+        let can_redrive = stage.is_some_and(|stage| !stage.is_repartitioned())
+            && [FaultCode::RejectedRecords, FaultCode::ProcessorRejecting].contains(&fault.code);
+        if let Some(pipeline) = pipeline.filter(|_| can_redrive && !self.writes_rows()) {
+            let remedy = format!(
+                "Correct the step that the dead letters name, or the input. Then apply the file. `millstream pipeline redrive \
+                 {pipeline}` processes the dead letters again. `millstream pipeline replay {pipeline}` computes all earlier results \
+                 again instead, so readers and sinks get them twice."
+            );
+            return Fault { remedy, ..fault };
+        }
+
         match pipeline
             .filter(|_| {
                 ![super::LACKS_RIGHT, super::MISSES_LOOKUPS, super::FINDS_NO_PARTNERS].contains(&&*fault.condition)

@@ -161,6 +161,16 @@ impl Pipeline {
     /// The fields that the last steps name for every result.
     #[must_use]
     pub fn output_fields(&self) -> Vec<FieldUse> {
+        self.named_fields(false)
+    }
+
+    /// The same, and those of an aggregate before these steps.
+    #[must_use]
+    pub fn result_fields(&self) -> Vec<FieldUse> {
+        self.named_fields(true)
+    }
+
+    fn named_fields(&self, has_aggregates: bool) -> Vec<FieldUse> {
         let mut uses = Vec::new();
         for step in self.steps.iter().rev() {
             let (fields, is_whole) = match &step.body {
@@ -182,6 +192,16 @@ impl Pipeline {
                 }
                 Body::Stateless(Action::Set(fields)) => (fields, false),
                 Body::Stateless(Action::Map(Template::Object(fields))) => (fields, true),
+                Body::Aggregate {
+                    aggregator: Aggregator::Fields(fields),
+                    ..
+                } if has_aggregates => {
+                    uses.extend(fields.iter().map(|(name, _)| FieldUse {
+                        path: vec![(name.clone(), true)],
+                        at: step.at,
+                    }));
+                    break;
+                }
                 _ => break,
             };
             uses.extend(fields.iter().map(|(name, _)| FieldUse {

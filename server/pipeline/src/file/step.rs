@@ -265,6 +265,8 @@ impl Reader<'_> {
         let node = &self.required(&fields, "until")?.value;
 
         let text = node.scalar().map_or("", |scalar| scalar.text.trim());
+        let argument = text.strip_prefix("duration(").and_then(|rest| rest.strip_suffix(')'));
+        let text = argument.map_or(text, |quoted| quoted.trim_matches(['"', '\'']));
         if text.ends_with(char::is_alphabetic) && duration_ms(text).is_some() {
             let message = format!(
                 "`until` is a time, not a duration; write `timestamp + duration(\"{}\")`",

@@ -8,7 +8,7 @@ use deployment::records::From;
 use deployment::running::{TaskPhase, TaskStatus};
 use deployment::{Deployment, ProcessorName};
 use model::{Offset, PartitionIndex};
-use pipeline::file::Sink;
+use pipeline::file::{FileError, Sink};
 
 use super::deploying::check_transactions;
 use super::pipelines::{PlanAction, SinkPlan};
@@ -116,15 +116,24 @@ impl Plugins {
 
     async fn parse_sink(&self, text: SinkText) -> Result<Sink, Error> {
         let is_new = self.find_sink(&text.name).is_err();
-        let turn = self.parsing.clone().lock_owned().await;
+        let mut sink = self
+            .parse_in_turn(move || Sink::parse(text.name.as_str(), &text.bytes))
+            .await?;
+        sink.start = sink.start.or(text.start.filter(|_| is_new));
+        Ok(sink)
+    }
 
+    /// One text is parsed at a time, because a large one takes much memory.
+    pub(super) async fn parse_in_turn<T: Send + 'static>(
+        &self,
+        parse: impl FnOnce() -> Result<T, Vec<FileError>> + Send + 'static,
+    ) -> Result<T, Error> {
+        let turn = self.parsing.clone().lock_owned().await;
         let parsing = blocking(move || {
             let _turn = turn;
-            let mut sink = Sink::parse(text.name.as_str(), &text.bytes).map_err(Error::InvalidPipeline)?;
-            sink.start = sink.start.or(text.start.filter(|_| is_new));
-            Ok(sink)
+            parse()
         });
-        parsing.await?
+        parsing.await?.map_err(Error::InvalidPipeline)
     }
 }
 

@@ -9,7 +9,7 @@ use pipeline::file::Source;
 
 use super::pipelines::{PlanAction, SourcePlan};
 use super::{Writer, topics};
-use crate::error::{Error, blocking};
+use crate::error::Error;
 use crate::plugins::Plugins;
 
 impl Plugins {
@@ -59,11 +59,6 @@ impl Plugins {
     }
 
     async fn parse_source(&self, name: ProcessorName, text: Bytes) -> Result<Source, Error> {
-        let turn = self.parsing.clone().lock_owned().await;
-        let parsing = blocking(move || {
-            let _turn = turn;
-            Source::parse(name.as_str(), &text).map_err(Error::InvalidPipeline)
-        });
-        parsing.await?
+        self.parse_in_turn(move || Source::parse(name.as_str(), &text)).await
     }
 }

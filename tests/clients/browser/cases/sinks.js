@@ -26,7 +26,7 @@ async function withReceiver(browser, answer, body) {
 
   try {
     const file = join(directory, "connections.properties");
-    await writeFile(file, `crm.url=http://127.0.0.1:${receiver.address().port}\n`);
+    await writeFile(file, `crm.url=http://127.0.0.1:${receiver.address().port}\nlake.url=file://${directory}/lake\n`);
 
     const onNode = ({ base }) => {
       browser.base = base;
@@ -116,5 +116,23 @@ http:
     await page.locator('[data-pipeline="large-orders"]').waitFor();
     await page.locator("[data-sink]").waitFor({ state: "detached" });
     assert.deepEqual(JSON.parse(await api.call("GET", "/api/v1/sinks")).sinks, []);
+  });
+});
+
+test("sinks_are_linked_behind_a_delay_and_show_their_files", async (browser) => {
+  const pipeline = "{ from: orders, steps: [{ delay: { until: value.at } }], to: due }";
+
+  await withReceiver(browser, () => [200, ""], async (api) => {
+    await api.topic(1, "orders");
+    await api.call("PUT", "/api/v1/pipelines/later", pipeline, YAML);
+    await api.call("PUT", "/api/v1/sinks/archive", "{ from: due, start: earliest, files: { connection: lake, every: 1s } }", YAML);
+    await api.write("orders", '{"value":{"at":"2099-01-01T00:00:00Z"}}');
+    await api.write("orders", '{"value":{"at":"2020-01-01T00:00:00Z"}}');
+
+    const page = await browser.page("pipelines/later");
+    await check(page, "pipeline-delay", page.locator('[data-delayed="1"]'));
+    await follow(page, "archive");
+    await page.getByText("files in archive/").waitFor();
+    await check(page, "sink-files", page.locator("[data-answer]").getByText(".jsonl.gz"));
   });
 });

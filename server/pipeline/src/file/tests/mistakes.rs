@@ -378,6 +378,10 @@ fn a_delay_needs_a_time_and_is_the_last_step_with_state() {
             format!("- join: {{ topic: t, as: t, type: table-table }}\n- §{delay}"),
             "could overtake",
         ),
+        (
+            "- delay: { until: §duration(\"1h\") }".to_owned(),
+            "timestamp + duration(\"1h\")",
+        ),
         ("- delay: { until: §24h }".to_owned(), "timestamp + duration(\"24h\")"),
         ("- delay: { until: offset }\n- key: §offset".to_owned(), "offset"),
     ] {

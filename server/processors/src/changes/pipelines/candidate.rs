@@ -28,6 +28,7 @@ pub(super) struct Candidate {
     pub(super) compaction_warnings: Vec<CompactionWarning>,
     pub(super) input_fields: Vec<FieldUse>,
     pub(super) output_fields: Vec<FieldUse>,
+    pub(super) result_fields: Vec<FieldUse>,
     pub(super) key_uses: Vec<KeyUse>,
     /// See [`Pipeline::rekeyed_tables`].
     pub(super) rekeyed_tables: Vec<(String, TopicName)>,
@@ -158,6 +159,7 @@ impl Candidate {
         let compiled = compile(&parsed, &info_of)?;
         let (input_fields, output_fields, key_uses) =
             (parsed.input_fields(), parsed.output_fields(), parsed.key_uses());
+        let result_fields = parsed.result_fields();
         let script_lines = parsed.script_lines();
         // A text that was written anew has its steps on other lines.
         if !secrets.is_empty() {
@@ -209,6 +211,7 @@ impl Candidate {
             compaction_warnings: parsed.compaction_warnings(),
             input_fields,
             output_fields,
+            result_fields,
             key_uses,
             rekeyed_tables: parsed.rekeyed_tables(),
         })

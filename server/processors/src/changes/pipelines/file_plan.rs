@@ -81,6 +81,8 @@ impl Plugins {
             plan.topics.extend(planner.plan_replies(sink, &candidates).await?);
         }
         for candidate in in_order(candidates) {
+            let fields = planner.planned_fields.entry(candidate.record.to.clone()).or_default();
+            fields.extend_from_slice(&candidate.result_fields);
             planner.keep_results(&candidate, &mut plan.topics).await?;
             plan.pipelines.push(planner.preview(candidate).await?);
         }

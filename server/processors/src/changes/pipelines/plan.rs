@@ -15,6 +15,7 @@ use deployment::stage::Stage;
 use deployment::{Deployment, ProcessorName};
 use model::TopicName;
 use pipeline::compile::Compiled;
+use pipeline::file::fields::FieldUse;
 use pipeline::plan::{Edit, compare, keep_layouts};
 use plugin::ModuleInfo;
 
@@ -88,6 +89,8 @@ pub(super) struct Planner<'a> {
     pub(super) new_modules: Vec<ModuleInfo>,
     /// By subject: the id and the schema that count as its latest.
     pub(super) planned_schemas: BTreeMap<String, (i32, Arc<schemas::Schema>)>,
+    /// By topic: the fields that the pipelines of the file give each record.
+    pub(super) planned_fields: BTreeMap<TopicName, Vec<FieldUse>>,
 }
 
 impl<'a> Planner<'a> {
@@ -100,6 +103,7 @@ impl<'a> Planner<'a> {
             planned_owners: BTreeMap::new(),
             new_modules: Vec::new(),
             planned_schemas: BTreeMap::new(),
+            planned_fields: BTreeMap::new(),
         }
     }
 

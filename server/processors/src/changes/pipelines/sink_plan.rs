@@ -121,7 +121,7 @@ impl Planner<'_> {
         self.plan_as_declared(topic).await.map(Some)
     }
 
-    /// The sinks that the records of these topics reach, also through other pipelines.
+    /// The sinks that the records of these topics reach, also through other pipelines. In one with `upsert`, a repeat does no harm.
     pub(super) fn sinks_behind(&self, topics: &[TopicName]) -> impl Iterator<Item = &ProcessorName> {
         let mut others = Vec::from_iter(&self.processors);
         let mut waiting = Vec::from_iter(topics.iter().cloned());
@@ -130,7 +130,8 @@ impl Planner<'_> {
         while let Some(topic) = waiting.pop() {
             for reader in others.extract_if(.., |other| other.deployment.inputs().any(|input| *input == topic)) {
                 waiting.extend(reader.deployment.outputs().cloned());
-                sinks.extend(reader.deployment.is_sink().then_some(&reader.name));
+                let repeats = reader.deployment.is_sink() && !reader.deployment.upserts();
+                sinks.extend(repeats.then_some(&reader.name));
             }
         }
         sinks.into_iter()

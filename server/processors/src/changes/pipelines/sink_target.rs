@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+use connector::postgres::Table;
 use deployment::Deployment;
 use deployment::sink::{FilesSink, HttpSink, PostgresSink, Target};
 use pipeline::duration::shown;
 use pipeline::file::Sink;
+use pipeline::file::fields::FieldUse;
 use tokio::time::timeout;
 
 use super::plan::{PlanAction, Planner};
 use super::sink_plan::SinkPlan;
-use crate::connections::{Database, Endpoint, Outside};
+use crate::connections::{Database, Endpoint, Failure, Outside};
 use crate::error::{Error, Refusal};
 
 /// Other changes wait meanwhile.
@@ -22,10 +24,19 @@ impl Planner<'_> {
         let connection = sink.target.connection();
         match (&sink.target, self.plugins.connections.get(connection)) {
             (Target::Http(http), Some(Outside::Receiver(endpoint))) => check_path(sink, http, &endpoint),
-            // An outage of the database does not keep the rest of a file from being applied.
-            (Target::Postgres(_), Some(Outside::Database(_))) if plan.action == PlanAction::None => Ok(()),
             (Target::Postgres(postgres), Some(Outside::Database(database))) => {
-                check_table(sink, postgres, &database).await
+                let fields = self.planned_fields.get(&sink.from).map_or(&[][..], Vec::as_slice);
+                match describe_table(sink, postgres, &database).await {
+                    Ok(table) => check_fields(sink, &table?, fields),
+                    // An outage of the database does not keep the rest of a file from being applied.
+                    Err(_) if plan.action == PlanAction::None => Ok(()),
+                    Err(cause) => {
+                        let name = &sink.name;
+                        let detail =
+                            format!("sink {name} cannot check its table with connection {connection}: {cause}");
+                        Err(Error::new(Refusal::ConnectionFailed, detail))
+                    }
+                }
             }
             (Target::Files(files), Some(Outside::Bucket(_))) => self.check_folder(sink, files),
             (target, _) => {
@@ -60,29 +71,35 @@ impl Planner<'_> {
     }
 }
 
-async fn check_table(sink: &Sink, postgres: &PostgresSink, database: &Database) -> Result<(), Error> {
-    let unreachable = |cause: &str| {
-        let detail = format!(
-            "sink {} cannot check its table with connection {}: {cause}",
-            sink.name, postgres.connection
-        );
-        Error::new(Refusal::ConnectionFailed, detail)
-    };
-
+/// The outer error says why the database cannot be reached.
+async fn describe_table(
+    sink: &Sink,
+    postgres: &PostgresSink,
+    database: &Database,
+) -> Result<Result<Table, Error>, String> {
     let checking = async {
-        let session = database
-            .session()
-            .await
-            .map_err(|failure| unreachable(&failure.into_answer()))?;
+        let session = database.session().await.map_err(Failure::into_answer)?;
         let checked = session.check_sink(postgres).await;
         session.release();
-        checked.map_err(|failure| {
-            let cause = failure.into_answer();
-            Error::field("postgres", format!("in sink {}, {cause}", sink.name))
-        })
+        Ok(checked
+            .map_err(|failure| Error::field("postgres", format!("in sink {}, {}", sink.name, failure.into_answer()))))
     };
+
     let checked = timeout(CHECK_WAIT_MAX, checking).await;
-    checked.unwrap_or_else(|_| Err(unreachable("the database does not answer in time")))
+    checked.unwrap_or_else(|_| Err("the database does not answer in time".to_owned()))
+}
+
+/// Every result of the pipeline would become a dead letter.
+fn check_fields(sink: &Sink, table: &Table, fields: &[FieldUse]) -> Result<(), Error> {
+    let errors = Vec::from_iter(fields.iter().filter_map(|field| {
+        let misfit = table.check_field(&field.path.first()?.0).err()?;
+        Some(field.error(format!("sink {} cannot write these results: {misfit}", sink.name)))
+    }));
+
+    if errors.is_empty() {
+        return Ok(());
+    }
+    Err(Error::InvalidPipeline(errors))
 }
 
 fn check_path(sink: &Sink, http: &HttpSink, endpoint: &Endpoint) -> Result<(), Error> {

@@ -56,7 +56,11 @@ impl Session<'_> {
         let names = [sink.table.as_str(), OFFSETS_TABLE];
         let (relations, columns) = tokio::try_join!(self.ask(RELATION, &names), self.ask(COLUMNS, &names[..1]))?;
         let Some(relation) = relations.first() else {
-            return Err(format!("the database has no table {}; create it first", sink.table).into());
+            return Err(format!(
+                "the database has no table {}; create it, or write SCHEMA.TABLE if it is not on the search path",
+                sink.table
+            )
+            .into());
         };
 
         let name: String = relation.try_get(0)?;
@@ -74,7 +78,7 @@ impl Session<'_> {
     }
 
     /// Fails for what would let every batch fail. It changes nothing.
-    pub(crate) async fn check_sink(&self, sink: &PostgresSink) -> Result<(), Failure> {
+    pub(crate) async fn check_sink(&self, sink: &PostgresSink) -> Result<Table, Failure> {
         let Tables { target, offsets, .. } = self.tables(sink).await?;
         let name = target.name();
         let is_upsert = !sink.upsert.is_empty();
@@ -89,7 +93,7 @@ impl Session<'_> {
         ];
         match self.link.client.query_typed_opt(MISSING_RIGHT, &parameters).await? {
             Some(row) => Err(format!("the user of the connection lacks {}", row.try_get::<_, &str>(0)?).into()),
-            None => Ok(()),
+            None => Ok(target),
         }
     }
 

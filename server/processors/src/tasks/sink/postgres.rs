@@ -186,7 +186,10 @@ impl<'a> Delivery<'a> {
 
         match outcome {
             Outcome::Written => self.succeed(first, start.elapsed()),
-            Outcome::Misfits(misfits) => self.reject(misfits).await?,
+            Outcome::Misfits(misfits) => {
+                self.note_misfits(&misfits, start.elapsed());
+                self.reject(misfits).await?;
+            }
             Outcome::Elsewhere(stored) => self.follow(stored)?,
         }
         self.is_confirmed = true;
@@ -247,6 +250,13 @@ impl<'a> Delivery<'a> {
                 .note(attempt(Offset::new(first), duration, true, answer.as_bytes()), None);
         }
         self.backlog.note_written();
+    }
+
+    fn note_misfits(&mut self, misfits: &[(i64, String)], duration: Duration) {
+        if let Some((offset, reason)) = misfits.last() {
+            let failed = attempt(Offset::new(*offset), duration, false, reason.as_bytes());
+            self.progress.note(failed, None);
+        }
     }
 
     async fn fail(&mut self, failure: Failure, first: Option<i64>, duration: Duration) -> Result<(), Halt> {
