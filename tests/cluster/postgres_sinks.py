@@ -114,13 +114,13 @@ def the_mistakes_of_a_pipeline_are_refused_or_can_be_repaired(cluster, _admin):
     with with_database(cluster, "CREATE TABLE ledger (n int, twice int GENERATED ALWAYS AS (2 * n) STORED)") as (sinks, database):
         sinks.apply(file([{"map": {"n": "value.n"}}]))
         totals = {"aggregate": {"window": {"type": "global"}, "fields": {"total": "count()"}}}
-        for step, cause in [({"map": {"number": "1"}}, "no column `number`"), ({"set": {"twice": "1"}}, "generates"), (totals, "`total`")]:
+        for step, cause in [({"map": {"number": 1}}, "no column `number`"), ({"set": {"twice": 1}}, "generates"), (totals, "`total`")]:
             contains(sinks.command("plan", sinks.save(file([step], name="other")), code=1), "sink other-sink cannot write", cause)
-        contains(sinks.command("apply", sinks.save(file([{"map": {"number": "1"}}])), code=1), "no column `number`")
+        contains(sinks.command("apply", sinks.save(file([{"map": {"number": 1}}])), code=1), "no column `number`")
 
         sinks.send([("a", {"n": 1}), ("b", {"n": "two"})])
         sinks.wait("rows-sink", "has rejected a record", lambda status: status["rejected"] == 1)
-        sinks.apply(file([{"map": {"n": "2"}}], source="rows-sink-dead-letter", name="repaired"))
+        sinks.apply(file([{"map": {"n": 2}}], source="rows-sink-dead-letter", name="repaired"))
         until_equal([1, 2], lambda: column(database, "SELECT n FROM ledger ORDER BY n"), "the rows")
 
 
