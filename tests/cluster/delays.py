@@ -134,9 +134,9 @@ def jobs_outlast_the_death_of_each_of_three_nodes(cluster, _admin):
 @java_scenario
 def a_restarted_worker_decodes_the_waiting_records_and_passes_their_bytes_on(cluster, _admin):
     with worker_with_registry(cluster) as (worker, pipelines, registry):
-        # A task would load the subject for its own sake if that had existed at this moment.
         pipelines.apply(REMINDERS)
-        schema_id = register_text_field(registry, "orders-value", "item")
+        # As with RecordNameStrategy, the subject's name does not tell the topic.
+        schema_id = register_text_field(registry, "shop.Order", "item")
         sent = [avro_bytes(schema_id, "none"), avro_bytes(schema_id, "tea")]
         write(pipelines, "orders", *sent)
         pipelines.wait("remind", "has the records", lambda status: delay_of(status)["received"] == 2)

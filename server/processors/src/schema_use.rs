@@ -21,6 +21,8 @@ use crate::plugins::Plugins;
 
 /// How many schemas one batch remembers.
 const REMEMBERED_MAX: usize = 64;
+/// How many unknown schemas one batch of waiting records notes.
+const MISSED_MAX: usize = 1_024;
 /// How often a worker asks whether the schema of its results still exists.
 const DOUBT_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the registry is asked about binary keys that look as if they named a schema.
@@ -44,7 +46,15 @@ pub(crate) struct TopicSchemas {
     /// It decodes for all who may read the topic, so it uses only the schemas of the topic's own subjects.
     pub(crate) is_shared: bool,
     pub(crate) readers: Vec<ReaderSchema>,
+    /// Set if it decodes values that were not [learnt](TopicSchemas::learn) first.
+    pub(crate) missed: Option<Arc<MissedSchemas>>,
 }
+
+/// The schemas that a decoder has needed before this node had asked for them, each with the subject of its topic.
+///
+/// A record that waits in a `delay` keeps its stored bytes. After a restart, it can leave before any new one names its schema.
+#[derive(Default)]
+pub(crate) struct MissedSchemas(Mutex<BTreeSet<(SchemaKey, String)>>);
 
 /// The version by which a pipeline sees all records of a subject. See [`Schema::decode_version`].
 #[derive(Clone)]
@@ -83,6 +93,7 @@ impl TopicSchemas {
             converts_connect_types: false,
             is_shared: false,
             readers: Vec::new(),
+            missed: None,
         }
     }
 
@@ -139,6 +150,12 @@ impl TopicSchemas {
         if self.part == Part::Key && !self.has_subject() {
             return None;
         }
+        if let Some(missed) = &self.missed
+            && self.registry.knowing(key, &self.subject).is_none()
+        {
+            missed.add(key, &self.subject);
+        }
+
         let writer = match self.find(key)? {
             Ok(writer) => writer,
             Err(reason) => return Some(Err(reason)),
@@ -284,6 +301,34 @@ impl Decoder for TopicSchemas {
     }
 }
 
+impl MissedSchemas {
+    /// Returns whether the registry has one of them. What was decoded without it is then wrong.
+    ///
+    /// # Errors
+    /// If the registry cannot be read.
+    pub(crate) async fn load(&self, registry: &Registry) -> Result<bool, String> {
+        let missed = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        if missed.is_empty() {
+            return Ok(false);
+        }
+
+        let wanted = missed
+            .iter()
+            .map(|(key, subject)| Wanted::Schema(*key, subject.clone()));
+        load(registry, &Vec::from_iter(wanted)).await?;
+        Ok(missed
+            .iter()
+            .any(|(key, subject)| registry.knowing(*key, subject).is_some()))
+    }
+
+    fn add(&self, key: SchemaKey, subject: &str) {
+        let mut missed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if missed.len() < MISSED_MAX {
+            missed.insert((key, subject.to_owned()));
+        }
+    }
+}
+
 impl ReaderSchema {
     /// `None` if the topic's values have no subject, or the registry cannot be read.
     pub(crate) async fn latest(registry: &Registry, topic: &TopicName) -> Option<Self> {
@@ -362,7 +407,8 @@ impl Encoder {
     /// If the registry cannot be read.
     pub(crate) async fn changed_names(&self) -> Result<ChangedNames, String> {
         let registry = &self.inputs.registry;
-        load_subjects(registry, &self.input_subjects).await?;
+        let wanted = Vec::from_iter(self.input_subjects.iter().cloned().map(Wanted::Subject));
+        load(registry, &wanted).await?;
 
         let sources_of = |subject: &String| {
             let store = registry.store();
@@ -491,12 +537,6 @@ async fn load_pinned(registry: &Registry, pinned: &OutputSchema) -> Result<Optio
 
     let Some(source) = source else { return Ok(None) };
     parsed(source).await.map(Some).map_err(|error| error.to_string())
-}
-
-/// # Errors
-/// If the registry cannot be read.
-pub(crate) async fn load_subjects(registry: &Registry, subjects: &[String]) -> Result<(), String> {
-    load(registry, &Vec::from_iter(subjects.iter().cloned().map(Wanted::Subject))).await
 }
 
 async fn load(registry: &Registry, wanted: &[Wanted]) -> Result<(), String> {

@@ -13,7 +13,7 @@ use super::halt::Halt;
 use super::refused_rows;
 use super::rows::Step;
 use super::run::Job;
-use crate::schema_use::{Encoder, ReaderSchema, TopicSchemas, load_subjects};
+use crate::schema_use::{Encoder, ReaderSchema, TopicSchemas};
 
 impl Job {
     pub(super) fn schemas_of(&self, topic: &TopicName) -> TopicSchemas {
@@ -25,6 +25,9 @@ impl Job {
         );
         schemas.requires_schema = self.deployment.input_format == InputFormat::Schema;
         schemas.readers.clone_from(&self.stage.reader_schemas);
+        if self.deployment.stage.as_ref().is_some_and(|stage| stage.delays()) {
+            schemas.missed = Some(self.stage.missed_schemas.clone());
+        }
         schemas
     }
 
@@ -49,12 +52,6 @@ impl Job {
             // The state has keys that no row may bring again. The first row that has one reports a registry that cannot be read.
             if self.stage.decodes_keys && stage.state.is_some() {
                 let _ = self.schemas_of(&self.deployment.input).keys().load_subject().await;
-            }
-
-            // Waiting records keep their stored bytes, and can leave before any row has brought their schema again.
-            if stage.delays() && (!stage.after.is_empty() || self.deployment.output_schema.is_some()) {
-                let loaded = load_subjects(&self.parts.registry, &self.input_subjects()).await;
-                loaded.map_err(Halt::Again)?;
             }
         }
 

@@ -710,12 +710,19 @@ impl Job {
     /// Runs CPU-bound or blocking work on the blocking pool, at most one job per core.
     ///
     /// # Errors
-    /// If the work panics, which stops only this task, or if a module could not reach the schema registry.
+    /// If the work panics, which stops only this task, if a module could not reach the schema registry, or if the work has lacked a schema.
     pub(super) async fn on_pool<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Halt> {
         let done = self.parts.on_pool(work).await?;
+        let loading = self.stage.missed_schemas.load(&self.parts.registry);
+        if loading.await.map_err(Halt::Again)? {
+            return Err(Halt::Again(
+                "it has had to load the schemas of its waiting records".to_owned(),
+            ));
+        }
+
         self.catalog
             .take_outage()
             .map_or(Ok(done), |reason| Err(Halt::Again(reason)))

@@ -26,7 +26,7 @@ use super::lookups::FillerWatch;
 use super::run::Job;
 use super::tables::Table;
 use crate::modules::Modules;
-use crate::schema_use::{ReaderSchema, TopicSchemas};
+use crate::schema_use::{MissedSchemas, ReaderSchema, TopicSchemas};
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 /// The task has records to process. The next attempt deletes these too.
@@ -50,6 +50,7 @@ pub(super) struct StageRun {
     pub(super) key_uses: Option<Vec<pipeline::file::fields::KeyUse>>,
     pub(super) checks_keys_at: Monotonic,
     pub(super) reader_schemas: Vec<ReaderSchema>,
+    pub(super) missed_schemas: Arc<MissedSchemas>,
     /// See [`pipeline::run::decodes_keys`].
     pub(super) decodes_keys: bool,
     /// See [`TopicSchemas::learn_keys`].
