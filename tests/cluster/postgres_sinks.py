@@ -80,6 +80,64 @@ def the_last_record_of_a_row_wins_and_a_tombstone_deletes_it(cluster, _admin):
 
 
 @scenario
+def partial_records_protobuf_and_merged_sessions_leave_the_right_rows(cluster, _admin):
+    tables = """
+        CREATE TABLE stock (id int PRIMARY KEY, name text NOT NULL, count int);
+        CREATE TABLE offers (id int PRIMARY KEY, note text, cents int, percent int);
+        CREATE TABLE visits (name text, start timestamp, clicks int, PRIMARY KEY (name, start));
+    """
+    schema = 'syntax = "proto3"; message Offer { int32 id = 1; optional string note = 2; optional string unused = 3; oneof off { int32 cents = 4; int32 percent = 5; } }'
+    file = """
+topics: { offers: {}, clicks: { partitions: 1 } }
+pipelines:
+  sessions:
+    from: clicks
+    time: value.at
+    steps:
+      - aggregate: { window: { type: session, gap: 10m, grace: 1h }, fields: { clicks: count() } }
+      - key: [key, window.start]
+    to: visits
+sinks:
+  offer-rows: { from: offers, postgres: { connection: reports, table: offers, upsert: id } }
+  visit-rows: { from: visits, postgres: { connection: reports, table: visits, upsert: [name, start] } }
+"""
+    with with_database(cluster, tables) as (sinks, database):
+        sinks.create("stock", upsert="id")
+        sinks.send([("1", {"name": "tea", "count": 1}), ("1", {"count": 2}), ("1", {"count": 3}), ("1", {}), ("2", {"count": 1})])
+        equal(["2"], list(sinks.reasons("stock")), "the keys of the dead letters")
+        equal([{"id": 1, "name": "tea", "count": 3}], database.rows("SELECT * FROM stock"), "the stock")
+
+        sinks.apply(file)
+        cluster.brokers[0].text("POST", "/subjects/offers-value/versions", {"schemaType": "PROTOBUF", "schema": schema})
+        for value in ({"id": 1, "note": "old", "cents": 50}, {"id": 1, "percent": 7}):
+            sinks.api("POST", "topics/offers/records?value_format=schema", {"records": [{"key": "1", "value": value}]})
+        equal({}, sinks.reasons("offer-rows"), "the dead letters of the offers")
+        equal([{"id": 1, "note": None, "cents": None, "percent": 7}], database.rows("SELECT * FROM offers"), "the offers")
+
+        sinks.writer.write([Record("clicks", 0, "ada", {"at": f"2026-01-31T10:{minute:02}:00Z"}) for minute in (0, 15, 8)])
+        until_equal([{"name": "ada", "start": "2026-01-31T10:00:00", "clicks": 3}], lambda: database.rows("SELECT * FROM visits"), "the visits")
+
+
+@scenario
+def a_sink_whose_table_is_locked_leaves_a_session_to_the_others(cluster, _admin):
+    table = """
+        CREATE TABLE slow (n int);
+        CREATE TABLE quick (n int);
+        CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_sleep(600); RETURN NEW; END $$;
+        CREATE TRIGGER hold BEFORE INSERT ON slow FOR EACH ROW WHEN (NEW.n > 0) EXECUTE FUNCTION hold();
+    """
+    with with_database(cluster, table) as (sinks, database):
+        for name in ("slow", "quick"):
+            sinks.create(name, 8)
+        sinks.send([(None, {"n": 0})])
+        sinks.settle("slow")
+
+        sinks.writer.write([Record("orders", partition, None, {"n": 1}) for partition in range(8)])
+        equal(9, sinks.settle("quick")["delivered"], "the deliveries")
+        until_equal([3], lambda: column(database, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), "the held sessions")
+
+
+@scenario
 def a_sink_that_does_not_fit_its_table_is_refused(cluster, _admin):
     tables = """
         CREATE TABLE loose (id int, day int, UNIQUE (id, day), UNIQUE (day) INCLUDE (id));

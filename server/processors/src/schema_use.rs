@@ -43,6 +43,8 @@ pub(crate) struct TopicSchemas {
     pub(crate) requires_schema: bool,
     /// See [`Schema::decode_connect`].
     pub(crate) converts_connect_types: bool,
+    /// See [`Schema::decode_with_nulls`].
+    pub(crate) shows_unset_fields: bool,
     /// It decodes for all who may read the topic, so it uses only the schemas of the topic's own subjects.
     pub(crate) is_shared: bool,
     pub(crate) readers: Vec<ReaderSchema>,
@@ -91,6 +93,7 @@ impl TopicSchemas {
             subject: Part::Value.subject(topic.as_str()),
             requires_schema: false,
             converts_connect_types: false,
+            shows_unset_fields: false,
             is_shared: false,
             readers: Vec::new(),
             missed: None,
@@ -103,6 +106,7 @@ impl TopicSchemas {
             part: Part::Key,
             subject: Part::Key.subject(self.topic.as_str()),
             requires_schema: false,
+            shows_unset_fields: false,
             readers: Vec::new(),
             ..self.clone()
         }
@@ -279,6 +283,7 @@ impl Decoder for TopicSchemas {
             {
                 Err(reason) => return Some(Err(reason.clone())),
                 Ok(Decoding { writer, .. }) if self.converts_connect_types => writer.decode_connect(&data, json),
+                Ok(Decoding { writer, .. }) if self.shows_unset_fields => writer.decode_with_nulls(&data, json),
                 Ok(Decoding {
                     writer,
                     reader: Some(reader),

@@ -239,6 +239,17 @@ impl Schema {
         Ok(())
     }
 
+    /// The plain form. Protobuf has no null, so this gives one for each field of the top level that is not set.
+    ///
+    /// # Errors
+    /// If the bytes do not fit the schema.
+    pub fn decode_with_nulls(&self, data: &Framed<'_>, out: &mut Vec<u8>) -> Result<(), ValueError> {
+        match &self.0 {
+            Parsed::Protobuf(protobuf) => protobuf.decode_with_nulls(data, out).map_err(|error| *error),
+            _ => self.decode(data, Style::Plain, None, out),
+        }
+    }
+
     pub(crate) fn decode_tree(&self, data: &Framed<'_>) -> Result<Tree, ValueError> {
         let mut json = Vec::new();
         self.decode(data, Style::Plain, None, &mut json)?;

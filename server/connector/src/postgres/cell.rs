@@ -19,6 +19,7 @@ pub(super) enum Kind {
     Timestamp,
     TimestampWithZone,
     Bytes,
+    Text,
     Other,
 }
 
@@ -31,6 +32,7 @@ impl Kind {
             "timestamp_out" => Kind::Timestamp,
             "timestamptz_out" => Kind::TimestampWithZone,
             "byteaout" => Kind::Bytes,
+            "textout" | "varcharout" | "bpcharout" | "citextout" => Kind::Text,
             _ => Kind::Other,
         }
     }
@@ -43,7 +45,7 @@ impl Kind {
     fn convert_nested(self, json: &[u8], depth: usize) -> Result<Cow<'_, [u8]>, &'static str> {
         let is_number = matches!(json.first(), Some(b'-' | b'0'..=b'9'));
         let converted = match self {
-            Kind::Other => return Ok(json.into()),
+            Kind::Text | Kind::Other => return Ok(json.into()),
             _ if json == b"null" => return Ok(json.into()),
             _ if json.starts_with(b"[") && depth < DIMENSIONS_MAX => return self.convert_list(json, depth),
             Kind::Integer if is_number => return Ok(without_zero_fraction(json).into()),

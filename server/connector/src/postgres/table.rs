@@ -28,6 +28,8 @@ pub struct Column {
     pub output_function: String,
     pub is_array: bool,
     pub is_generated: bool,
+    /// `NOT NULL` without a default.
+    pub is_required: bool,
     /// `GENERATED ALWAYS AS IDENTITY`: a new row may bring its value, but no update may set it.
     pub is_always_identity: bool,
 }
@@ -57,7 +59,19 @@ pub enum Misfit {
     NullIdentity(String),
     #[error("neither the value nor the key gives the `upsert` column `{0}`")]
     MissingIdentity(String),
-    #[error("the key of the tombstone does not give the `upsert` column `{0}`")]
+    #[error(
+        "the key could be text or JSON, so it cannot give the `upsert` column `{0}`; set a key such as `key: key_json.{0}` in a pipeline"
+    )]
+    AmbiguousKey(String),
+    #[error(
+        "the key is binary; if it has a schema, register that for this topic's keys, or set a key such as `key: key_json.id` in a pipeline"
+    )]
+    BinaryKey,
+    #[error("the key lists the `upsert` columns in another order, so its tombstone would delete another row")]
+    KeyOrder,
+    #[error(
+        "the key of the tombstone does not give the `upsert` column `{0}`; put all of them into the key, as `key: [key, window.start]` does"
+    )]
     TombstoneWithoutIdentity(String),
     #[error("a tombstone deletes a row only in a sink with `upsert`")]
     TombstoneWithoutUpsert,
@@ -196,21 +210,44 @@ impl Table {
 
         // One statement cannot change a row twice, and only the database knows that 2 and "2" are the same row.
         let identity = self.list(&self.identity, ", ", value);
+        let latest = format!("{given} ORDER BY {identity}, given.ordinality DESC");
+        let is_lacking = |(index, column): (usize, &Column)| column.is_required && !columns.contains(&index);
+        if self.columns.iter().enumerate().any(is_lacking) {
+            let rows = format!("SELECT DISTINCT ON ({identity}) * FROM {latest}");
+            return self.update_or_insert(&rows, &format!("{insert} {values}"), &others);
+        }
+
         let conflict = self.list(&self.identity, ", ", |_, column| column.quoted());
-        format!(
-            "{insert} DISTINCT ON ({identity}) {values} FROM {given} ORDER BY {identity}, given.ordinality DESC \
-             ON CONFLICT ({conflict}) DO {action}"
-        )
+        format!("{insert} DISTINCT ON ({identity}) {values} FROM {latest} ON CONFLICT ({conflict}) DO {action}")
+    }
+
+    /// `ON CONFLICT` checks `NOT NULL` first, so it would refuse a record that only changes some columns of its row.
+    fn update_or_insert(&self, rows: &str, insert: &str, others: &[usize]) -> String {
+        let table = &self.name;
+        let is_same_row = self.is_same_row();
+        let mut sql = format!("WITH given AS ({rows})");
+        if !others.is_empty() {
+            let updates = self.list(others, ", ", |index, column| {
+                format!("{} = {}", column.quoted(), value(index, column))
+            });
+            sql += &format!(", updated AS (UPDATE {table} AS stored SET {updates} FROM given WHERE {is_same_row})");
+        }
+        format!("{sql} {insert} FROM given WHERE NOT EXISTS (SELECT FROM {table} AS stored WHERE {is_same_row})")
     }
 
     fn delete(&self) -> String {
-        let is_same = |index, column: &Column| format!("stored.{} = {}", column.quoted(), value(index, column));
+        let given = self.given(&self.identity);
         format!(
-            "DELETE FROM {} AS stored USING {} WHERE {}",
+            "DELETE FROM {} AS stored USING {given} WHERE {}",
             self.name,
-            self.given(&self.identity),
-            self.list(&self.identity, " AND ", is_same)
+            self.is_same_row()
         )
+    }
+
+    fn is_same_row(&self) -> String {
+        self.list(&self.identity, " AND ", |index, column| {
+            format!("stored.{} = {}", column.quoted(), value(index, column))
+        })
     }
 
     /// The parameter as a table.

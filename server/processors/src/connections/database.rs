@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use client::Connector;
 use connector::postgres::{Address, Blame, meaning_of};
+use deployment::ProcessorName;
+use memory::SubjectLimit;
 use model::causes::describe;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_postgres::config::SslMode;
@@ -31,6 +33,8 @@ pub struct Database {
     pub address: Address,
     connector: Connector,
     turns: Semaphore,
+    /// A sink whose table is locked leaves one session to the others.
+    turns_of_sinks: SubjectLimit,
     /// The latest is last.
     idle: Mutex<Vec<(Instant, Link)>>,
 }
@@ -40,6 +44,7 @@ pub(crate) struct Session<'a> {
     database: &'a Database,
     link: Link,
     _turn: SemaphorePermit<'a>,
+    _turn_of_sink: OwnedSemaphorePermit,
 }
 
 struct Link {
@@ -69,6 +74,7 @@ impl Database {
             address,
             connector,
             turns: Semaphore::new(SESSIONS_MAX),
+            turns_of_sinks: SubjectLimit::new(SESSIONS_MAX - 1),
             idle: Mutex::default(),
         }
     }
@@ -82,7 +88,8 @@ impl Database {
     }
 
     /// Waits for its turn.
-    pub(crate) async fn session(&self) -> Result<Session<'_>, Failure> {
+    pub(crate) async fn session(&self, sink: &ProcessorName) -> Result<Session<'_>, Failure> {
+        let turn_of_sink = self.turns_of_sinks.acquire(sink.to_string()).await;
         let turn = self.turns.acquire().await.expect("the semaphore is never closed");
         self.close_idle_sessions();
         let reused = self.idle().pop();
@@ -95,6 +102,7 @@ impl Database {
             database: self,
             link,
             _turn: turn,
+            _turn_of_sink: turn_of_sink,
         })
     }
 

@@ -39,6 +39,27 @@ impl Protobuf {
         Decoder::run(&descriptor, bytes, style, out)
     }
 
+    /// The plain form, with null for each field of the top level that is not set.
+    pub(crate) fn decode_with_nulls(&self, data: &Framed<'_>, out: &mut Vec<u8>) -> Converted {
+        let (descriptor, bytes) = self.message_of(data)?;
+        Decoder::run(&descriptor, bytes, Style::Plain, out)?;
+        if special(&descriptor).is_some() || descriptor.full_name() == ANY || out.pop_if(|last| *last == b'}').is_none()
+        {
+            return Ok(());
+        }
+
+        let entries = Entries::of([bytes])?;
+        for field in descriptor.fields() {
+            if field.supports_presence() && entries.of_field(&field).is_empty() {
+                out.extend((out.last() != Some(&b'{')).then_some(b','));
+                write_json(out, field.name());
+                out.extend(b":null");
+            }
+        }
+        out.push(b'}');
+        Ok(())
+    }
+
     /// Decodes by this file's first message if that is another version of the writer's, so that fields go by their numbers.
     pub(crate) fn decode_as_reader(&self, writer: &Protobuf, data: &Framed<'_>, out: &mut Vec<u8>) -> Converted {
         let (own, (written, bytes)) = (self.message_named(None)?, writer.message_of(data)?);

@@ -78,7 +78,7 @@ async fn describe_table(
     database: &Database,
 ) -> Result<Result<Table, Error>, String> {
     let checking = async {
-        let session = database.session().await.map_err(Failure::into_answer)?;
+        let session = database.session(&sink.name).await.map_err(Failure::into_answer)?;
         let checked = session.check_sink(postgres).await;
         session.release();
         Ok(checked

@@ -17,7 +17,7 @@ const RELATION: &str = "
 
 const COLUMNS: &str = "
     SELECT attname::text, format_type(atttypid, atttypmod), coalesce(element.typoutput, own.typoutput)::text, element.oid IS NOT NULL,
-           attgenerated <> '', attidentity = 'a'
+           attgenerated <> '', attidentity = 'a', (attnotnull OR own.typnotnull) AND NOT atthasdef AND attidentity = '' AND own.typdefault IS NULL
     FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type own ON own.oid = atttypid
     LEFT JOIN pg_catalog.pg_type base ON base.oid = own.typbasetype
     LEFT JOIN pg_catalog.pg_type element ON element.oid = coalesce(base.typelem, own.typelem) AND own.typcategory = 'A'
@@ -133,5 +133,6 @@ fn column(row: &Row) -> Result<Column, tokio_postgres::Error> {
         is_array: row.try_get(3)?,
         is_generated: row.try_get(4)?,
         is_always_identity: row.try_get(5)?,
+        is_required: row.try_get(6)?,
     })
 }

@@ -168,7 +168,7 @@ impl<'a> Delivery<'a> {
         let start = Instant::now();
 
         let writing = async {
-            let session = database.session().await?;
+            let session = database.session(&self.subject.name).await?;
             let ended = timeout(Session::WAIT_MAX, self.transact_and_release(session)).await;
             ended.unwrap_or_else(|_| Err("the database does not answer in time".to_owned().into()))
         };

@@ -242,7 +242,9 @@ impl Subject {
 
     /// Waits until the registry has the schemas that the records name.
     async fn learn_schemas(&self, records: &[Decoded]) -> Result<TopicSchemas, Halt> {
-        let schemas = TopicSchemas::new(&self.parts.registry, &self.parts.client, &self.owner, &self.input.topic);
+        let mut schemas = TopicSchemas::new(&self.parts.registry, &self.parts.client, &self.owner, &self.input.topic);
+        // A field that is left out would keep its old value in the row.
+        schemas.shows_unset_fields = self.deployment.upserts();
         let values = records
             .iter()
             .map(|record| (record.value.as_deref(), record.schema_header(Part::Value)));
