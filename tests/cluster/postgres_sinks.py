@@ -278,7 +278,8 @@ def rows_that_the_database_has_lost_are_written_again(cluster, _admin):
         write(range(5))
         database.run("CREATE TABLE saved AS TABLE millstream_offsets")
         write(range(5, 10))
-        database.run("BEGIN; DELETE FROM millstream_offsets; INSERT INTO millstream_offsets TABLE saved; DELETE FROM events WHERE n > 4; END")
+        restore = "UPDATE millstream_offsets SET (next_offset, records) = (SELECT next_offset, records FROM saved)"
+        database.run(f"BEGIN; {restore}; DELETE FROM events WHERE n > 4; END")
 
         # No further record arrives that would let the task notice it.
         until_equal(list(range(10)), lambda: column(database, "SELECT n FROM events ORDER BY n"), "the rows")

@@ -201,7 +201,7 @@ def status_410_stops_a_sink_until_it_is_resumed(cluster, _admin):
         sinks.wait_for_fault("notify", "processor_failed")
         # On a busy machine, the command may return before the task has had its answer.
         until(lambda: sinks.attempt("sink", "resume", "notify"), "resume fails", lambda ended: ended.returncode == 1 and "410" in ended.stdout)
-        sinks.command("sink", "skip", "notify")
+        until(lambda: sinks.attempt("sink", "skip", "notify").returncode == 0, "the record is skipped")
         equal([1, 3], [request.value for request in receiver.wait_delivered(2)], "the values after a skip")
 
 
