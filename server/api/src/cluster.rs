@@ -114,7 +114,7 @@ pub struct ClusterHealth {
 pub struct ClusterFault {
     /// `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
     /// `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
-    /// `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
+    /// `under_replicated_partitions`, `balance_blocked`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
     /// `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
     /// `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
     /// `ignored_remote_storage`, `invalid_connections`, `source_failed`, `processor_fault` or `worker_disconnected`.
@@ -178,6 +178,56 @@ pub struct PartitionMove {
     pub partition: i32,
     pub original_replicas: Vec<i32>,
     pub target_replicas: Vec<i32>,
+}
+
+/// The moves that would heal the cluster or make it even, and those under way.
+#[derive(Serialize, ToSchema)]
+pub struct ClusterBalance {
+    /// What moves by itself: `off` for nothing, `heal` for the replicas of dead brokers, or `even` for the whole plan. It is `off`
+    /// beside Apache Kafka or an earlier release.
+    pub mode: String,
+    /// How long a broker must be down to count as dead. Null beside Apache Kafka or an earlier release, like the next field.
+    #[schema(required)]
+    pub dead_after_ms: Option<u64>,
+    /// Each broker's limit for copying.
+    #[schema(required)]
+    pub bytes_per_second: Option<u64>,
+    /// The brokers that are down and have replicas. If there are any, the plan only replaces those.
+    pub down_brokers: Vec<i32>,
+    /// The moves under way, whoever has started them.
+    pub running_moves: usize,
+    /// What they have yet to copy.
+    pub running_bytes: u64,
+    /// The moves that have not started.
+    pub planned_moves: usize,
+    pub planned_bytes: u64,
+    /// The first 100 of them, in the topics that the caller may describe.
+    pub plan: Vec<PlannedMove>,
+    /// What the plan cannot achieve, and why.
+    pub obstacles: Vec<ClusterFault>,
+}
+
+/// A move that has not started.
+#[derive(Serialize, ToSchema)]
+pub struct PlannedMove {
+    pub topic: String,
+    pub partition: i32,
+    pub original_replicas: Vec<i32>,
+    pub target_replicas: Vec<i32>,
+    /// `dead_broker`, `racks`, `replicas` or `leaders`.
+    pub reason: String,
+    /// What it copies. A change of the preferred leader copies nothing.
+    pub size_bytes: u64,
+}
+
+/// The result of a request to even out the cluster.
+#[derive(Serialize, ToSchema)]
+pub struct BalancingMoves {
+    pub moves: Vec<PartitionMove>,
+    /// Why the cluster will still be uneven after the moves.
+    pub obstacles: Vec<ClusterFault>,
+    /// How many partitions were left out, because they are moving or have a replica out of sync.
+    pub unsettled_partitions: usize,
 }
 
 /// The partitions that needed a leader election.

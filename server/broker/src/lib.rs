@@ -10,6 +10,7 @@
 mod acl_lease;
 mod assignments;
 mod background;
+mod balancing;
 mod budget;
 mod cleaner;
 mod cleaning_state;
@@ -59,6 +60,7 @@ mod validators;
 mod view;
 mod withdrawal;
 
+pub use balancing::keep_balanced;
 pub use cleaner::CleanerFigures;
 pub use cleaning_state::{CompactionProgress, CompactionRound, CompactionState};
 pub use clock::Clock;

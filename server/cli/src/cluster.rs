@@ -23,6 +23,7 @@ pub enum Verb {
     Health(OutputArgs),
     Move(moves::MoveArgs),
     Moves(moves::MovesArgs),
+    Balance(moves::BalanceArgs),
     Drain(moves::DrainArgs),
     /// Let a drained broker take new replicas again.
     Undrain {
@@ -48,6 +49,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         Verb::Health(output) => status::health(session, output).await,
         Verb::Move(args) => moves::start(session, args).await,
         Verb::Moves(args) => moves::manage(session, args).await,
+        Verb::Balance(args) => moves::balance(session, args).await,
         Verb::Drain(args) => moves::drain(session, args).await,
         Verb::Undrain { id } => {
             session.client.undrain(&session.context, id).await?;

@@ -6,6 +6,7 @@
 //! `survey` collects the state of a cluster with Kafka's requests. The crate `monitor` judges its health and plans moves from it.
 
 mod access;
+mod balance;
 mod broker_survey;
 mod brokers;
 mod cluster;
@@ -40,6 +41,7 @@ pub(crate) use groups::commit_request;
 pub(crate) use sample::OFFSETS_TOPIC;
 
 pub use access::User;
+pub use balance::BalanceKeys;
 pub use broker_survey::SURVEY_TAG;
 pub use cluster::Cluster;
 pub use config_hints::ConfigHints;

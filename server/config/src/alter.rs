@@ -3,6 +3,7 @@
 //! The caller first checks that the resource exists and that the change is authorized. It then writes the result as
 //! metadata records, which take effect on replay.
 
+use crate::balance::FOUNDING_BALANCE_MODE_KEY;
 use crate::broker_rules::check_local_retention;
 use crate::definition::{KeyDefinition, Kind, UpdateMode};
 use crate::error::{AlterError, ConfigError};
@@ -158,7 +159,8 @@ pub fn replace(
         operation: Operation::Set,
         value: *value,
     });
-    let gone = current.keys().filter(|name| !next.iter().any(|(each, _)| each == name));
+    let described = current.keys().filter(|name| *name != FOUNDING_BALANCE_MODE_KEY);
+    let gone = described.filter(|name| !next.iter().any(|(each, _)| each == name));
     let deleted = gone.map(|name| Change {
         name,
         operation: Operation::Delete,

@@ -1,6 +1,7 @@
 //! A node's configuration as typed fields, with one struct per component.
 
 use crate::address::{Address, parse_voter};
+use crate::balance::BalanceSettings;
 use crate::broker_rules::{self, log_directories};
 use crate::error::ConfigError;
 use crate::layers::{BrokerConfigs, BrokerValues, Configs};
@@ -216,6 +217,7 @@ pub struct BrokerSettings {
     pub fetch: FetchSettings,
     pub log: LogSettings,
     pub replication: ReplicationSettings,
+    pub balance: BalanceSettings,
     pub groups: GroupSettings,
     pub consumer_groups: ConsumerGroupSettings,
     pub share_groups: ShareGroupSettings,
@@ -291,6 +293,7 @@ impl BrokerSettings {
             },
             log: log(values)?,
             replication: replication(values)?,
+            balance: BalanceSettings::read(values)?,
             groups: groups(values)?,
             consumer_groups: consumer_groups(values)?,
             share_groups: share_groups(values)?,

@@ -1,5 +1,6 @@
 //! Builds DescribeConfigs entries: each key's effective value, source and synonyms (KIP-226, KIP-569).
 
+use crate::balance::{BALANCE_MODE_KEY, FOUNDING_BALANCE_MODE_KEY};
 use crate::definition::{KeyDefinition, Kind};
 use crate::keys::{Scope, all, lookup};
 use crate::layers::{BrokerConfigs, BrokerValues, Configs, broker_chain};
@@ -127,7 +128,10 @@ fn broker_default_entries(broker: &BrokerConfigs) -> Vec<ConfigEntry> {
         entry.source = source_of(&entry.synonyms);
         entry
     };
-    broker.dynamic_default.iter().map(described).collect()
+    let set = broker.dynamic_default.iter();
+    set.filter(|(name, _)| *name != FOUNDING_BALANCE_MODE_KEY)
+        .map(described)
+        .collect()
 }
 
 fn broker_entry(name: &str, value: Option<String>, broker: &BrokerConfigs) -> ConfigEntry {
@@ -261,7 +265,9 @@ fn broker_synonyms(name: &str, is_sensitive: bool, broker: &BrokerConfigs) -> Ve
     found.extend(set.map(|(name, value)| own_synonym(name, shown(value.trim()), ConfigSource::StaticBroker)));
     let defaults = chain.iter().filter_map(|name| {
         let key = lookup(Scope::Broker, name).filter(|key| !is_only_dynamic(key.name))?;
-        Some((name, key.default_text()?))
+        let founded = broker.dynamic_default.get(FOUNDING_BALANCE_MODE_KEY);
+        let founded = founded.filter(|_| key.name == BALANCE_MODE_KEY).map(String::as_str);
+        Some((name, founded.or(key.default_text())?))
     });
     found.extend(defaults.map(|(name, value)| own_synonym(name, shown(value), ConfigSource::Default)));
     let first = found

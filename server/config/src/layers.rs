@@ -2,6 +2,7 @@
 //! static, default.
 
 use crate::alter::check_broker;
+use crate::balance::{BALANCE_MODE_KEY, FOUNDING_BALANCE_MODE_KEY};
 use crate::definition::Synonym;
 use crate::error::ConfigError;
 use crate::keys::{Scope, all, lookup};
@@ -66,6 +67,9 @@ impl BrokerConfigs {
                 }
                 merged.insert(name.clone(), text.clone());
             }
+        }
+        if let Some(mode) = merged.remove(FOUNDING_BALANCE_MODE_KEY) {
+            merged.entry(BALANCE_MODE_KEY.to_owned()).or_insert(mode);
         }
         merged
     }

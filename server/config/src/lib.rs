@@ -6,6 +6,7 @@
 
 mod address;
 mod alter;
+mod balance;
 mod broker_rules;
 mod broker_settings;
 mod check;
@@ -27,6 +28,7 @@ mod value;
 
 pub use address::Address;
 pub use alter::{Change, Changed, Operation, Target, alter, check_broker, check_topic, replace};
+pub use balance::{BalanceMode, BalanceSettings, FOUNDING_BALANCE_MODE_KEY};
 pub use broker_settings::{
     BrokerHeartbeatSettings, BrokerSettings, ConnectionSettings, ConsumerGroupSettings, FetchSettings, GroupSettings,
     HttpListener, InternalTopicSettings, LogSettings, NodeRoles, QuorumSettings, ReplicationSettings,

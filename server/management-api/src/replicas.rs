@@ -1,9 +1,10 @@
-//! Routes to move partitions, drain brokers and elect leaders.
+//! Routes to move partitions, balance the cluster, drain brokers and elect leaders.
 
-use api::cluster::{LeaderElections, PartitionMoves};
+use api::cluster::{BalancingMoves, ClusterBalance, LeaderElections, PartitionMoves};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use client::CallContext;
 use client::admin::{Election, MoveOptions, Selection};
 use gateway::Gateway;
 use gateway::bodies::SmallBody;
@@ -12,6 +13,7 @@ use gateway::routes::parameters::{Caller, NamedNode, Parameters, topic_name};
 use model::{BrokerId, PartitionIndex};
 use monitor::cluster_documents::{leader_elections, partition_moves};
 use monitor::moves::Destination;
+use security::{Operation, Resource};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
@@ -43,6 +45,16 @@ pub(crate) struct DrainBroker {
     #[serde(default)]
     reduce_replication: bool,
     /// Each broker's limit for copying, in bytes per second. It stays until the throttles are removed.
+    #[schema(minimum = 1)]
+    throttle: Option<u64>,
+}
+
+/// A request to even out the cluster.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BalanceCluster {
+    /// Each broker's limit for copying, in bytes per second. It stays until the throttles are removed. Without it,
+    /// `millstream.balance.bytes.per.second` applies until the moves are complete.
     #[schema(minimum = 1)]
     throttle: Option<u64>,
 }
@@ -159,6 +171,53 @@ pub(crate) async fn clear_throttles(
 ) -> Result<StatusCode, Problem> {
     gateway.client.clear_throttles(&context, None).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Show the plan that would heal the cluster or make it even
+#[utoipa::path(
+    get,
+    path = "/api/v1/cluster/balance",
+    tag = "cluster",
+    operation_id = "describe_balance",
+    responses((status = 200, description = "The plan and the progress of the moves", body = ClusterBalance))
+)]
+pub(crate) async fn balance_plan(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+) -> Result<Json<ClusterBalance>, Problem> {
+    // With the caller's rights, the plan would lack the topics that it may not describe.
+    let state = gateway.client.planning_state(&CallContext::node()).await?;
+    let authorizer = gateway.client.authorizer();
+    Ok(Json(monitor::moves::cluster_balance(&state, |topic| {
+        authorizer.allows(&context, Operation::Describe, Resource::Topic(topic.as_str()))
+    })))
+}
+
+/// Even out the cluster once
+///
+/// Spreads each partition over the racks, and gives all brokers the same share of replicas and preferred leaders. The moves
+/// continue after the response. It is refused while a broker with replicas is down.
+#[utoipa::path(
+    post,
+    path = "/api/v1/cluster/balance",
+    tag = "cluster",
+    operation_id = "balance_cluster",
+    params(ChangeParameters),
+    request_body = BalanceCluster,
+    responses(
+        (status = 200, description = "The moves that started or, with `validate_only`, would start", body = BalancingMoves),
+    )
+)]
+pub(crate) async fn balance(
+    State(gateway): State<Gateway>,
+    Caller(context): Caller,
+    Parameters(how): Parameters<ChangeParameters>,
+    body: SmallBody,
+) -> Result<Json<BalancingMoves>, Problem> {
+    let wanted: BalanceCluster = body.parse()?;
+    let options = options(wanted.throttle, &how)?;
+    let balanced = monitor::moves::balance(&gateway.client, &context, options).await?;
+    Ok(Json(balanced.document()))
 }
 
 /// Drain a broker

@@ -42,6 +42,8 @@ gateway::documented_routes! {
     get "/api/v1/cluster/moves" => replicas::moves, Cluster(Describe);
     post "/api/v1/cluster/moves" => replicas::start, Cluster(Alter);
     delete "/api/v1/cluster/moves" => replicas::cancel, Cluster(Alter);
+    get "/api/v1/cluster/balance" => replicas::balance_plan, Cluster(Describe);
+    post "/api/v1/cluster/balance" => replicas::balance, Cluster(Alter);
     delete "/api/v1/cluster/throttles" => replicas::clear_throttles, Cluster(Alter);
     put "/api/v1/cluster/brokers/{node}/drain" => replicas::drain, Cluster(Alter);
     delete "/api/v1/cluster/brokers/{node}/drain" => replicas::undrain, Cluster(Alter);

@@ -156,6 +156,8 @@ pub struct ControllerOptions {
     pub has_authorizer: bool,
     /// `millstream.bootstrap.scram`: the users that a new cluster begins with.
     pub first_users: Vec<(String, Credential)>,
+    /// Whether a cluster that this controller founds replaces dead brokers by default.
+    pub founds_with_healing: bool,
     /// Whether the node's file system ignores case. Topics `orders` and `Orders` would then share their directories.
     pub file_names_ignore_case: bool,
 }
@@ -175,6 +177,7 @@ impl Default for ControllerOptions {
             local_broker: None,
             has_authorizer: false,
             first_users: Vec::new(),
+            founds_with_healing: false,
             file_names_ignore_case: false,
         }
     }

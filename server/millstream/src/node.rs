@@ -124,6 +124,7 @@ fn open_quorum(parts: &QuorumParts<'_>) -> Result<Quorum, NodeError> {
         local_broker: settings.roles.broker.then_some(settings.node_id),
         has_authorizer: parts.protection.authorizer.has_policy(),
         first_users: parts.protection.first_users(),
+        founds_with_healing: true,
         file_names_ignore_case: storage::log_directory::ignores_case(&RealDisk, parts.metadata_directory),
         ..ControllerOptions::default()
     };

@@ -115,7 +115,7 @@ fn replicas(name: &TopicPartition, partition: &PartitionState) -> PartitionRepli
     }
 }
 
-fn numbers(ids: &[BrokerId]) -> Vec<i32> {
+pub(crate) fn numbers(ids: &[BrokerId]) -> Vec<i32> {
     ids.iter().map(|id| id.get()).collect()
 }
 

@@ -1,11 +1,13 @@
 //! Plans moves of replicas from the state of a cluster, and starts them through [`client`].
 
+mod balance;
 mod plan;
 
 use client::admin::{ClusterState, Move, MoveOptions, Selection, refusal};
 use client::{CallContext, Client, Error};
 use model::BrokerId;
 
+pub use balance::{Balanced, balance, cluster_balance};
 pub use plan::Destination;
 
 /// Starts moving partitions and returns the moves. Repeating the call is safe.

@@ -14,6 +14,8 @@ pub struct PartitionState {
     pub partition_epoch: i32,
     pub replicas: Vec<BrokerId>,
     pub in_sync: Vec<BrokerId>,
+    /// The replicas that a reassignment is adding.
+    pub adding: Vec<BrokerId>,
     /// The replicas that are out of sync, but that the controller may elect as having all committed records (KIP-966).
     pub eligible: Vec<BrokerId>,
     /// How many replicas must be in sync for a commit.
@@ -41,6 +43,7 @@ impl PartitionState {
             partition_epoch: partition.partition_epoch.get(),
             replicas: partition.replicas.clone(),
             in_sync: partition.in_sync_replicas.clone(),
+            adding: partition.adding_replicas.clone(),
             eligible,
             in_sync_min: configured_min.min(established),
             is_recovering: partition.leader_recovery_state == LeaderRecoveryState::Recovering,

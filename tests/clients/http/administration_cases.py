@@ -30,7 +30,8 @@ def is_throttled(name):
 
 @case
 def a_second_node_joins_takes_a_partition_and_leaves():
-    with Cluster({"broker.heartbeat.interval.ms": 200}) as cluster, using(cluster.add(1, COMBINED).start().http):
+    settings = {"broker.heartbeat.interval.ms": 200, "millstream.balance.max.disk.percent": 100}
+    with Cluster(settings) as cluster, using(cluster.add(1, COMBINED).start().http):
         name = topic()
         TOPICS.remove(name)
         write(name, [{"value": "kept"}])
@@ -51,8 +52,20 @@ def a_second_node_joins_takes_a_partition_and_leaves():
         change("POST", "/elections", {"topic": name})
         expect_partition(name, "leader", 2)
 
+        uneven = topic(partitions=2)
+        TOPICS.remove(uneven)
+        change("POST", "/moves", {"topic": uneven, "replicas": [1]})
+
+        def plan():
+            return [move["target_replicas"] for move in get(f"{CLUSTER}/balance")["plan"] if move["topic"] == uneven]
+
+        until_equal([[2]], plan, "the planned moves")
+        change("POST", "/balance", {})
+        until_equal([], lambda: plan() + get(f"{CLUSTER}/moves")["moves"], "the planned and running moves")
+
         change("PUT", "/brokers/2/drain", {"reduce_replication": True})
         expect_partition(name, "replicas", [1])
+        until_equal([], lambda: get(f"{CLUSTER}/moves")["moves"], "the list of moves")
         change("DELETE", "/brokers/2/drain", ok=204)
         second.stop()
         # A move to a stopped broker stays under way.

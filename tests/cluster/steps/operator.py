@@ -64,6 +64,12 @@ class CommandLine:
     def wait_for_moves(self):
         self.run("moves", "--wait")
 
+    def balance(self, **options):
+        return self._json("balance", **options)["moves"]
+
+    def notes(self):
+        return self._execute("health").stderr
+
     def drain(self, node, **options):
         return self._json("drain", node.id, **options)["moves"]
 
@@ -122,6 +128,12 @@ class Http:
     def wait_for_moves(self):
         until_equal([], self.moves, "the list of moves")
         self._call("DELETE", "throttles")
+
+    def balance(self, **options):
+        return self._start_moves("POST", "balance", **options)
+
+    def balance_plan(self):
+        return self._call("GET", "balance")
 
     def drain(self, node, **options):
         return self._start_moves("PUT", f"brokers/{node.id}/drain", **options)

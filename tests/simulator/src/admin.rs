@@ -12,6 +12,7 @@ use protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
 use protocol::{Request, Response};
 use raft::{Address, ReplicaKey, RoleName};
 
+use crate::balancing::Balancing;
 use crate::event::{Event, Outcome, Sender};
 use crate::node::Node;
 use crate::scenario::{LISTENER, Membership, Scenario, address_of};
@@ -25,6 +26,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(crate) struct Admin {
     writes: i32,
+    /// While this is set, the operator leaves the replicas and the voters alone.
+    pub(crate) balancing: Option<Balancing>,
 }
 
 impl Admin {
@@ -34,6 +37,10 @@ impl Admin {
         let range = if world.random.percent(40) { 0..10 } else { 10..1200 };
         let delay = world.random.millis(range);
         world.schedule(delay, Event::Admin);
+        let planned = self
+            .balancing
+            .as_mut()
+            .map(|balancing| balancing.requests(nodes, world));
         for leader in nodes
             .values()
             .filter_map(Node::quorum)
@@ -41,7 +48,12 @@ impl Admin {
         {
             let forced = topic_admin::unclean_election(leader.image(), scenario, around.dead, &mut around.checkers);
             let forced = forced.filter(|_| world.is_healed && around.has_operator);
-            if let Some(request) = forced.or_else(|| topic_admin::next_request(leader.image(), scenario, world)) {
+            let requests = match (forced, &planned) {
+                (Some(forced), _) => vec![forced],
+                (None, Some(planned)) => planned.clone(),
+                (None, None) => Vec::from_iter(topic_admin::next_request(leader.image(), scenario, world)),
+            };
+            for request in requests {
                 around.network.send(
                     world,
                     Sender::Admin(None),
@@ -50,28 +62,28 @@ impl Admin {
                     TIMEOUT,
                 );
             }
-            let (write, request) =
-                if scenario.membership == Membership::ByOperator && !world.is_healed && world.random.percent(30) {
-                    let key = nodes[&world.random.pick(&scenario.ids()[..scenario.controllers as usize])].key;
-                    (
-                        None,
-                        if leader.log().voters().is_voter(key) {
-                            remove(key)
-                        } else {
-                            add(key)
-                        },
-                    )
-                } else {
-                    self.writes += 1;
-                    let controller_id = FIRST_WRITE + self.writes;
-                    (
-                        Some(controller_id),
-                        Request::from(ControllerRegistrationRequest {
-                            controller_id,
-                            ..Default::default()
-                        }),
-                    )
-                };
+            let changes_voters = scenario.membership == Membership::ByOperator && planned.is_none();
+            let (write, request) = if changes_voters && !world.is_healed && world.random.percent(30) {
+                let key = nodes[&world.random.pick(&scenario.ids()[..scenario.controllers as usize])].key;
+                (
+                    None,
+                    if leader.log().voters().is_voter(key) {
+                        remove(key)
+                    } else {
+                        add(key)
+                    },
+                )
+            } else {
+                self.writes += 1;
+                let controller_id = FIRST_WRITE + self.writes;
+                (
+                    Some(controller_id),
+                    Request::from(ControllerRegistrationRequest {
+                        controller_id,
+                        ..Default::default()
+                    }),
+                )
+            };
             around.network.send(
                 world,
                 Sender::Admin(write),

@@ -3,6 +3,7 @@
 mod aborted_records;
 mod acknowledged_commits;
 mod acknowledged_metadata;
+pub(crate) mod balanced_replicas;
 mod committed_prefix;
 mod committed_records;
 pub(crate) mod complete_leader;
@@ -57,6 +58,8 @@ pub(crate) struct Checkers {
     pub(crate) image: Arc<Image>,
     /// The nodes that have applied committed metadata.
     pub(crate) nodes_with_commits: BTreeSet<BrokerId>,
+    /// Whether only the planners move replicas.
+    pub(crate) is_balancing: bool,
     records: BTreeMap<PartitionIndex, CommittedRecords>,
     stable_offsets: BTreeMap<PartitionIndex, Offset>,
     electable: electable_replicas::ElectableReplicas,
@@ -88,6 +91,9 @@ impl Checkers {
                     .check((&self.image, delta, image), &self.records, running, &self.fresh_reports);
             }
             self.fresh_reports.check((&self.image, delta, image));
+            if self.is_balancing {
+                balanced_replicas::check_change(&self.image, image);
+            }
             self.image = image.clone();
         }
     }

@@ -1,5 +1,6 @@
 //! One run: builds the cluster and routes events to its parts.
 
+mod balanced_ending;
 mod endings;
 
 use std::collections::BTreeMap;
@@ -43,6 +44,7 @@ pub(crate) struct Totals {
     pub(crate) results: i64,
     pub(crate) taken: u64,
     pub(crate) delivered: u64,
+    pub(crate) moves: u64,
 }
 
 impl Totals {
@@ -52,6 +54,7 @@ impl Totals {
         self.results += other.results;
         self.taken += other.taken;
         self.delivered += other.delivered;
+        self.moves += other.moves;
     }
 }
 
@@ -61,12 +64,17 @@ pub(crate) fn run(seed: u64, trace: Trace) -> (u64, Totals) {
     cluster.run_for(FAULT_PERIOD);
     cluster.heal();
     cluster.recover();
-    cluster.end();
+    if cluster.may_balance(seed) {
+        cluster.balance_among_faults();
+    } else {
+        cluster.end();
+    }
     let checkers = &cluster.around.checkers;
     let totals = Totals {
         committed: checkers.transactions.count(true),
         aborted: checkers.transactions.count(false),
         results: checkers.results.last.records,
+        moves: cluster.admin.balancing.as_ref().map_or(0, |balancing| balancing.moves),
         ..Totals::default()
     };
     (cluster.around.world.trace_hash(), totals)

@@ -4,6 +4,7 @@
 //! work again. A violated rule is a panic.
 
 mod admin;
+mod balancing;
 mod batches;
 mod broker_half;
 mod checkers;
@@ -65,10 +66,12 @@ fn main() -> ExitCode {
             results,
             taken,
             delivered,
+            moves,
         }) => {
             eprintln!("{count} seeds from {from} passed");
             eprintln!("{committed} transactions committed, {aborted} aborted, {results} results of processors");
             eprintln!("{taken} partitions taken by members, {delivered} records delivered by queues");
+            eprintln!("{moves} moves asked for by balancing");
             ExitCode::SUCCESS
         }
     }

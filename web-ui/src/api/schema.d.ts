@@ -82,6 +82,28 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/cluster/balance": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Show the plan that would heal the cluster or make it even */
+        get: operations["describe_balance"];
+        put?: never;
+        /**
+         * Even out the cluster once
+         * @description Spreads each partition over the racks, and gives all brokers the same share of replicas and preferred leaders. The moves
+         *     continue after the response. It is refused while a broker with replicas is down.
+         */
+        post: operations["balance_cluster"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/cluster/brokers/{node}": {
         parameters: {
             query?: never;
@@ -2875,6 +2897,23 @@ export interface components {
             groups: number;
             processors: number;
         };
+        /** @description A request to even out the cluster. */
+        BalanceCluster: {
+            /**
+             * Format: int64
+             * @description Each broker's limit for copying, in bytes per second. It stays until the throttles are removed. Without it,
+             *     `millstream.balance.bytes.per.second` applies until the moves are complete.
+             */
+            throttle?: number | null;
+        };
+        /** @description The result of a request to even out the cluster. */
+        BalancingMoves: {
+            moves: components["schemas"]["PartitionMove"][];
+            /** @description Why the cluster will still be uneven after the moves. */
+            obstacles: components["schemas"]["ClusterFault"][];
+            /** @description How many partitions were left out, because they are moving or have a replica out of sync. */
+            unsettled_partitions: number;
+        };
         /** @description The plugins to bind to a topic, each identified by its module's SHA-256. At least one is required. */
         BindTopicPlugins: {
             /** @description Configuration shared by all of the topic's plugins. */
@@ -2990,6 +3029,41 @@ export interface components {
             /** @description The ids of the workers that share the tasks. Empty on a broker. */
             workers: number[];
         };
+        /** @description The moves that would heal the cluster or make it even, and those under way. */
+        ClusterBalance: {
+            /**
+             * Format: int64
+             * @description Each broker's limit for copying.
+             */
+            bytes_per_second: number | null;
+            /**
+             * Format: int64
+             * @description How long a broker must be down to count as dead. Null beside Apache Kafka or an earlier release, like the next field.
+             */
+            dead_after_ms: number | null;
+            /** @description The brokers that are down and have replicas. If there are any, the plan only replaces those. */
+            down_brokers: number[];
+            /**
+             * @description What moves by itself: `off` for nothing, `heal` for the replicas of dead brokers, or `even` for the whole plan. It is `off`
+             *     beside Apache Kafka or an earlier release.
+             */
+            mode: string;
+            /** @description What the plan cannot achieve, and why. */
+            obstacles: components["schemas"]["ClusterFault"][];
+            /** @description The first 100 of them, in the topics that the caller may describe. */
+            plan: components["schemas"]["PlannedMove"][];
+            /** Format: int64 */
+            planned_bytes: number;
+            /** @description The moves that have not started. */
+            planned_moves: number;
+            /**
+             * Format: int64
+             * @description What they have yet to copy.
+             */
+            running_bytes: number;
+            /** @description The moves under way, whoever has started them. */
+            running_moves: number;
+        };
         /** @description Something that happened. */
         ClusterEvent: {
             /**
@@ -3015,7 +3089,7 @@ export interface components {
             /**
              * @description `no_quorum`, `offline_partitions`, `under_min_isr_partitions`, `corrupt_records`, `truncated_records`,
              *     `duplicate_address`, `offline_directory`, `full_disk`, `fenced_broker`, `unreachable_broker`,
-             *     `under_replicated_partitions`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
+             *     `under_replicated_partitions`, `balance_blocked`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
              *     `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
              *     `ignored_remote_storage`, `invalid_connections`, `source_failed`, `processor_fault` or `worker_disconnected`.
@@ -4399,6 +4473,21 @@ export interface components {
             /** @description The user as whom the pipelines would run. Only a super user may name another than the caller. */
             owner?: string | null;
             text: string;
+        };
+        /** @description A move that has not started. */
+        PlannedMove: {
+            original_replicas: number[];
+            /** Format: int32 */
+            partition: number;
+            /** @description `dead_broker`, `racks`, `replicas` or `leaders`. */
+            reason: string;
+            /**
+             * Format: int64
+             * @description What it copies. A change of the preferred leader copies nothing.
+             */
+            size_bytes: number;
+            target_replicas: number[];
+            topic: string;
         };
         /** @description One partition of a plan. Other fields are ignored. */
         PlannedOffset: {
@@ -6845,6 +6934,71 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Cluster"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    describe_balance: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The plan and the progress of the moves */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ClusterBalance"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    balance_cluster: {
+        parameters: {
+            query?: {
+                /** @description Validate the request without applying it. */
+                validate_only?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BalanceCluster"];
+            };
+        };
+        responses: {
+            /** @description The moves that started or, with `validate_only`, would start */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BalancingMoves"];
                 };
             };
             /** @description The request failed */

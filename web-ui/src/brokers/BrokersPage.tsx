@@ -3,6 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { isForbidden } from "../api/problem";
 import { PageHead } from "../parts/Head";
 import { Note, QueryState } from "../parts/Notice";
+import { Balance } from "./Balance";
 import { BrokerTable } from "./BrokerTable";
 import { Faults } from "./Faults";
 import { LeaderBalance } from "./LeaderBalance";
@@ -41,6 +42,7 @@ function Sections({ status, overview }: { status: ClusterStatus; overview: Overv
       {brokers.length > 1 && !isWorker && <LeaderBalance topics={topics} running={running} hasQuorum={status.quorum !== null} />}
       <Quorum quorum={status.quorum} />
       <Memory />
+      {brokers.length > 1 && !isWorker && status.quorum !== null && <Balance reported={status.faults.map(({ detail }) => detail)} />}
       <Reassignments topics={topics} />
       <Partitions topics={topics} brokers={brokers} running={running} />
     </>

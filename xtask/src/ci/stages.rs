@@ -54,7 +54,8 @@ pub(crate) const CI: &[Stage] = &[
             "browser",
             "--case",
             "login schema digit first_ security_policy edit_loses an_import eight_tabs behind_deleted stored_bytes \
-             search_counts their_parts_at_1280 aggregator_at_1280 dropped_lines sinks_are_linked sources_are_linked",
+             search_counts their_parts_at_1280 aggregator_at_1280 dropped_lines sinks_are_linked sources_are_linked \
+             killed_broker",
         ],
     ),
     black_box("http", 2700, &["tests/run", "http"]),
@@ -85,6 +86,7 @@ pub(crate) const CI: &[Stage] = &[
     ),
     black_box("power-loss", 600, &["tests/acceptance/power-loss.py", "--rounds", "10"]),
     black_box("full-disk", 600, &["tests/acceptance/full-disk.py"]),
+    black_box("healing-disks", 300, &["tests/acceptance/healing-disks.py"]),
     black_box("stop", 300, &["tests/acceptance/stop.py"]),
     black_box("fsync-order", 300, &["tests/acceptance/fsync-order.py"]),
     black_box("monitoring", 300, &["tests/acceptance/monitoring.py"]),

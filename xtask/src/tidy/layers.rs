@@ -53,6 +53,7 @@ const LAYERS: &[Layer] = &[
     deterministic("deployment", &["model", "plugin"]),
     deterministic("storage", &["model", "protocol"]),
     deterministic("raft", &["model", "protocol"]),
+    deterministic("balancer", &["model"]),
     deterministic("config", &["model"]),
     deterministic("metadata", &["model", "protocol", "security", "config"]),
     deterministic("replication", &["model", "protocol", "storage", "config", "metadata"]),
@@ -79,7 +80,10 @@ const LAYERS: &[Layer] = &[
     shell("wasm", &["memory", "model", "plugin"]),
     shell("tls", &["model", "config"]),
     shell("network", &["memory", "model", "protocol", "security", "config", "tls"]),
-    shell("client", &["memory", "model", "protocol", "security", "tls", "network"]),
+    shell(
+        "client",
+        &["balancer", "memory", "model", "protocol", "security", "tls", "network"],
+    ),
     shell("bucket", &["model", "client"]),
     shell(
         "registry",
@@ -88,6 +92,7 @@ const LAYERS: &[Layer] = &[
     shell(
         "broker",
         &[
+            "balancer",
             "memory",
             "schemas",
             "registry",
@@ -129,7 +134,7 @@ const LAYERS: &[Layer] = &[
             "registry",
         ],
     ),
-    shell("monitor", &["api", "model", "deployment", "client"]),
+    shell("monitor", &["api", "balancer", "model", "deployment", "client"]),
     shell(
         "gateway",
         &[

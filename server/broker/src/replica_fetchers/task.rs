@@ -20,7 +20,7 @@ use tracing::{info, warn};
 use crate::node::Broker;
 use crate::partitions::{Committed, Partition};
 use crate::peers::{self, PeerError};
-use crate::throttles::SharedThrottle;
+use crate::throttles::{SharedThrottle, follower_rate};
 
 /// The delay before a failed connection is opened again.
 const RECONNECT_WAIT: Duration = Duration::from_millis(100);
@@ -115,10 +115,7 @@ impl Task {
         let now = broker.clock().monotonic();
         self.fetcher.request(now, |(topic, index)| {
             let partition = broker.partitions().get(topic, index)?;
-            let is_allowed = self
-                .shared
-                .rate_for(&partition)
-                .is_none_or(|rate| throttle.allows(rate, now));
+            let is_allowed = follower_rate(broker, &partition).is_none_or(|rate| throttle.allows(rate, now));
             partition.fetch_position(self.leader).filter(|_| is_allowed)
         })
     }
@@ -213,12 +210,6 @@ impl Shared {
         }
     }
 
-    /// Returns the rate limit, if it applies to this partition now.
-    fn rate_for(&self, partition: &Partition) -> Option<u64> {
-        let is_limited = partition.throttles().as_follower && !partition.is_in_sync();
-        is_limited.then(|| self.broker.settings().replication.follower_throttle_bytes_per_second)?
-    }
-
     /// Writes the answers to the logs. Blocks on the disk.
     fn apply(&self, answers: Vec<Answer>) -> Vec<Applied> {
         let (directories, now) = (self.broker.directories(), self.broker.clock().now());
@@ -233,7 +224,7 @@ impl Shared {
                 .fetch_add(fetched.size_bytes() as u64, Ordering::Relaxed);
             self.truncations
                 .fetch_add(matches!(fetched, Fetched::Diverged(_)).into(), Ordering::Relaxed);
-            if self.rate_for(&partition).is_some() {
+            if follower_rate(&self.broker, &partition).is_some() {
                 self.throttle.spend(fetched.size_bytes());
             }
             let outcome = partition.apply_fetched(asked, &fetched, now, directories.checkpoint_lowering(&partition));

@@ -1,4 +1,4 @@
-//! `cluster move`, `cluster moves` and `cluster drain`.
+//! `cluster move`, `cluster moves`, `cluster balance` and `cluster drain`.
 
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
-use client::admin::{Move, MoveOptions, Selection};
+use client::admin::{Election, Move, MoveOptions, Selection};
 use model::{BrokerId, PartitionIndex, TopicName};
 use monitor::cluster_documents::partition_moves;
 use monitor::moves::Destination;
@@ -51,6 +51,16 @@ struct DestinationArgs {
     /// Number of replicas. They are added or removed evenly across brokers and racks.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
+}
+
+/// Even out the cluster once: spread partitions over racks, and give all brokers the same share of replicas and leaders.
+///
+/// Without --throttle, the brokers copy at millstream.balance.bytes.per.second. With --wait, the new preferred leaders take over
+/// at the end.
+#[derive(Args, Debug)]
+pub struct BalanceArgs {
+    #[command(flatten)]
+    how: StartArgs,
 }
 
 /// Move all replicas off a broker, and keep new ones away from it. The broker may be down.
@@ -114,6 +124,27 @@ pub(super) async fn start(session: &Session, args: MoveArgs) -> anyhow::Result<(
     )
     .await?;
     args.how.follow(session, &moves).await
+}
+
+pub(super) async fn balance(session: &Session, BalanceArgs { how }: BalanceArgs) -> anyhow::Result<()> {
+    let Session { client, context } = session;
+    let balanced = monitor::moves::balance(client, context, how.options()).await?;
+    if balanced.unsettled > 0 {
+        let left_out = counted(balanced.unsettled, "partition");
+        tell(&format!(
+            "warning: the plan leaves out {left_out} with a move under way or a replica out of sync"
+        ));
+    }
+
+    how.follow(session, &balanced.moves).await?;
+    if how.wait {
+        client.elect_leaders(context, Election::Preferred, None).await?;
+    }
+
+    match balanced.obstacles.first() {
+        Some(obstacle) => anyhow::bail!("the cluster stays uneven. {} {}", obstacle.detail, obstacle.remedy),
+        None => Ok(()),
+    }
 }
 
 pub(super) async fn drain(session: &Session, args: DrainArgs) -> anyhow::Result<()> {

@@ -40,7 +40,8 @@ pub(super) async fn describe(session: &Session, output: OutputArgs) -> anyhow::R
 
 pub(super) async fn health(session: &Session, output: OutputArgs) -> anyhow::Result<()> {
     let (state, status) = survey(session, false).await?;
-    let brokers = Vec::from_iter(status.nodes.into_iter().filter_map(|node| node.broker));
+    let nodes = status.nodes;
+    let brokers = Vec::from_iter(nodes.iter().filter_map(|node| node.broker.as_ref()));
     // Each partition has one preferred leader.
     let partitions: usize = brokers.iter().map(|broker| broker.preferred_leaders).sum();
     let health = ClusterHealth {
@@ -61,7 +62,7 @@ pub(super) async fn health(session: &Session, output: OutputArgs) -> anyhow::Res
         health.faults.iter().try_for_each(print_fault)
     })?;
     if !output.is_json() {
-        tell_notes(&state);
+        tell_notes(&state, &nodes);
     }
     anyhow::ensure!(
         health.healthy,
@@ -115,7 +116,7 @@ fn with_own_view(mut whole: ClusterStatus, seen: ClusterStatus) -> ClusterStatus
 }
 
 /// Mentions what may be intended, and so is not a fault.
-fn tell_notes(state: &ClusterState) {
+fn tell_notes(state: &ClusterState, nodes: &[NodeStatus]) {
     let unreplicated = state.partitions.iter().filter(|(_, it)| it.replicas.len() == 1);
     let topics: BTreeSet<_> = unreplicated
         .map(|(name, _)| &name.topic)
@@ -131,6 +132,16 @@ fn tell_notes(state: &ClusterState) {
         tell(&format!(
             "note: broker {id} takes no new replicas until `millstream cluster undrain {id}`"
         ));
+    }
+
+    let brokers = nodes.iter().filter_map(|node| Some((node.id, node.broker.as_ref()?)));
+    let open = brokers.filter(|(_, broker)| broker.cordoned == Some(false));
+    if open.clone().any(|(_, broker)| broker.replicas > 1) {
+        for (id, _) in open.filter(|(_, broker)| broker.replicas == 0) {
+            tell(&format!(
+                "note: broker {id} has no replicas; `millstream cluster balance` gives it its share"
+            ));
+        }
     }
 }
 

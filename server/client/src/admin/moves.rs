@@ -40,14 +40,33 @@ pub struct MoveOptions {
     pub validate_only: bool,
 }
 
+/// Whether the controller accepts a move that changes the number of replicas.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Factor {
+    MayChange,
+    /// This needs Apache Kafka 4.1, or Millstream.
+    Kept,
+}
+
 impl Client {
     /// Starts moves that the caller has planned, sorted by partition.
     ///
     /// # Errors
     /// If the controller refuses a move. Others may have started.
     pub async fn start_planned_moves(&self, context: &CallContext, moves: &[Move]) -> Result<(), Error> {
-        self.reassign(context, moves, |it| Some(it.to.iter().map(|id| id.get()).collect()))
-            .await
+        self.start_reassignments(context, moves, Factor::MayChange).await
+    }
+
+    pub(super) async fn start_reassignments(
+        &self,
+        context: &CallContext,
+        moves: &[Move],
+        factor: Factor,
+    ) -> Result<(), Error> {
+        self.reassign(context, moves, factor, |planned| {
+            Some(planned.to.iter().map(|id| id.get()).collect())
+        })
+        .await
     }
 
     /// Like [`Client::start_planned_moves`], with a throttle. `state` is the one that the moves were planned on.
@@ -110,9 +129,17 @@ impl Client {
     /// INVALID_REPLICA_ASSIGNMENT if only a new replica has a partition's committed records.
     pub async fn cancel_moves(&self, context: &CallContext, selection: Option<&Selection>) -> Result<Vec<Move>, Error> {
         let moves = self.selected_moves(context, selection).await?;
-        self.reassign(context, &moves, |_| None).await?;
-        self.clear_throttles(context, Some(&moves)).await?;
+        self.cancel_listed_moves(context, &moves).await?;
         Ok(moves)
+    }
+
+    /// Like [`Client::cancel_moves`], for moves from [`Client::list_moves`].
+    ///
+    /// # Errors
+    /// As for [`Client::cancel_moves`].
+    pub async fn cancel_listed_moves(&self, context: &CallContext, moves: &[Move]) -> Result<(), Error> {
+        self.reassign(context, moves, Factor::MayChange, |_| None).await?;
+        self.clear_throttles(context, Some(moves)).await
     }
 
     /// Waits until `moves` have completed, however long they take. Reports each new count of remaining moves.
@@ -168,24 +195,30 @@ impl Client {
         &self,
         context: &CallContext,
         moves: &[Move],
+        factor: Factor,
         replicas: fn(&Move) -> Option<Vec<i32>>,
     ) -> Result<(), Error> {
         for batch in moves.chunks(MOVES_PER_REQUEST_MAX) {
-            self.administer(context, Target::AnyBroker, request(batch, replicas), |response| {
-                let response = answer_of!(response, AlterPartitionReassignments);
-                Error::check(response.error_code, response.error_message.as_deref(), || {
-                    "reassigning partitions".to_owned()
-                })?;
-                for topic in &response.responses {
-                    // A move may complete just before it is cancelled.
-                    let rows = topic.partitions.iter();
-                    for row in rows.filter(|row| row.error_code != ErrorCode::NoReassignmentInProgress.code()) {
-                        let what = || format!("reassigning {}-{}", topic.name, row.partition_index);
-                        Error::check(row.error_code, row.error_message.as_deref(), what)?;
+            self.administer(
+                context,
+                Target::AnyBroker,
+                request(batch, factor, replicas),
+                |response| {
+                    let response = answer_of!(response, AlterPartitionReassignments);
+                    Error::check(response.error_code, response.error_message.as_deref(), || {
+                        "reassigning partitions".to_owned()
+                    })?;
+                    for topic in &response.responses {
+                        // A move may complete just before it is cancelled.
+                        let rows = topic.partitions.iter();
+                        for row in rows.filter(|row| row.error_code != ErrorCode::NoReassignmentInProgress.code()) {
+                            let what = || format!("reassigning {}-{}", topic.name, row.partition_index);
+                            Error::check(row.error_code, row.error_message.as_deref(), what)?;
+                        }
                     }
-                }
-                Ok(())
-            })
+                    Ok(())
+                },
+            )
             .await?;
         }
         Ok(())
@@ -229,7 +262,11 @@ fn has_arrived(it: &Move, state: &ClusterState) -> bool {
     })
 }
 
-fn request(moves: &[Move], replicas: fn(&Move) -> Option<Vec<i32>>) -> AlterPartitionReassignmentsRequest {
+fn request(
+    moves: &[Move],
+    factor: Factor,
+    replicas: fn(&Move) -> Option<Vec<i32>>,
+) -> AlterPartitionReassignmentsRequest {
     let topics = moves
         .chunk_by(|one, next| one.partition.topic == next.partition.topic)
         .map(|moves| {
@@ -246,6 +283,7 @@ fn request(moves: &[Move], replicas: fn(&Move) -> Option<Vec<i32>>) -> AlterPart
         });
     AlterPartitionReassignmentsRequest {
         topics: topics.collect(),
+        allow_replication_factor_change: factor == Factor::MayChange,
         ..Default::default()
     }
 }

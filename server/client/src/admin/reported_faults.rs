@@ -16,7 +16,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The codes that a broker may report.
-const REPORTED_CODES: [FaultCode; 18] = [
+const REPORTED_CODES: [FaultCode; 19] = [
     FaultCode::OutdatedAcls,
     FaultCode::OfflineDirectory,
     FaultCode::FullDisk,
@@ -35,6 +35,7 @@ const REPORTED_CODES: [FaultCode; 18] = [
     FaultCode::StalledQueue,
     FaultCode::InvalidConnections,
     FaultCode::SourceFailed,
+    FaultCode::BalanceBlocked,
 ];
 
 /// Kafka numbers its own tags from 0.

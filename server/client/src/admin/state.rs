@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use model::{BrokerId, DirectoryId, ErrorCode, Fault, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
 
+use super::balance::BalanceKeys;
 use super::open_transactions::OpenTransaction;
 use crate::{Error, Node};
 
@@ -72,6 +73,7 @@ pub struct NodeSettings {
     pub listeners: Vec<String>,
     pub voters: Vec<String>,
     pub bootstrap_servers: Vec<String>,
+    pub balance: Option<BalanceKeys>,
 }
 
 /// The controller quorum, as its leader sees it.

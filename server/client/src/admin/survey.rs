@@ -16,6 +16,7 @@ use protocol::messages::metadata_request::MetadataRequest;
 use tokio::task::JoinSet;
 
 use super::answer_of;
+use super::balance::{BALANCE_KEYS, BalanceKeys};
 use super::configs::ConfigResource;
 use super::moves::{Move, moves_from};
 use super::probe::{Session, Unanswered, Values, node_from, partition_from, values_from, values_request};
@@ -268,7 +269,7 @@ impl Client {
     }
 
     async fn node_settings(&self, context: &CallContext, route: &Route, id: BrokerId) -> Option<NodeSettings> {
-        let request = values_request([ConfigResource::Broker(id)], &NODE_KEYS);
+        let request = values_request([ConfigResource::Broker(id)], &[&NODE_KEYS[..], &BALANCE_KEYS].concat());
         let (_, values) = values_from(self.probe(context, route, request).await?).pop_first()?;
         let [roles, cordoned, listeners, voters, bootstrap_servers] = NODE_KEYS.map(|key| {
             let entries = values.get(key).into_iter().flat_map(|text| text.split(','));
@@ -280,6 +281,7 @@ impl Client {
             listeners,
             voters,
             bootstrap_servers,
+            balance: BalanceKeys::from_values(&values),
         })
     }
 

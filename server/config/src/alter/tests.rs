@@ -195,6 +195,13 @@ fn replacing_deletes_the_keys_that_are_not_named() {
 }
 
 #[test]
+fn replacing_the_cluster_wide_values_keeps_the_balance_mode_of_the_founding() {
+    let current = configs("millstream.balance.founding.mode=heal|log.retention.ms=5");
+    let changed = replace(Target::BrokerDefaults, &current, &[], &node()).expect("valid");
+    assert_eq!(changed, [("log.retention.ms".to_owned(), None)]);
+}
+
+#[test]
 fn local_retention_cannot_exceed_total_retention() {
     let mut broker = node();
     broker

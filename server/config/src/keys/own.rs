@@ -1,10 +1,13 @@
 //! The keys that Apache Kafka lacks.
 //!
-//! Those of schema validation are set on a topic. The others are local to a node, so they cannot be set dynamically.
+//! Those of schema validation are set on a topic, and those of balancing can change for the whole cluster. The others are local
+//! to a node, so they cannot be set dynamically.
 
+use crate::balance::{BALANCE_MODE_KEY, FOUNDING_BALANCE_MODE_KEY};
 use crate::check::Check;
 use crate::definition::{KeyDefinition, boolean, int, list, long, password, same, string};
 
+const BALANCE_MODES: &[&str] = &["off", "heal", "even"];
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
 const SCHEMA_VALIDATIONS: &[&str] = &["none", "payload"];
 const SUBJECT_NAME_STRATEGIES: &[&str] = &[
@@ -29,6 +32,55 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .check(Check::OneOf(&["enforce", "audit"]))
         .in_effect()
         .doc("What the authorizer does with a request that the ACLs do not allow: refuse it (enforce), or record and allow it (audit)."),
+    long("millstream.balance.bytes.per.second")
+        .default("52428800")
+        .at_least(1024)
+        .cluster_wide()
+        .in_effect()
+        .doc("The rate at which each broker sends and receives new replicas while the cluster heals or evens out."),
+    long("millstream.balance.dead.after.ms")
+        .default("1800000")
+        .at_least(1000)
+        .cluster_wide()
+        .in_effect()
+        .doc("How long a broker must be down before its replicas are replaced."),
+    string(FOUNDING_BALANCE_MODE_KEY)
+        .check(Check::OneOf(BALANCE_MODES))
+        .cluster_wide()
+        .in_effect()
+        .internal()
+        .doc("The default of millstream.balance.mode. A new cluster sets it by itself."),
+    int("millstream.balance.max.disk.percent")
+        .default("80")
+        .between(1, 100)
+        .cluster_wide()
+        .in_effect()
+        .doc("Healing and balancing move no replica to a broker whose fullest disk would then be fuller than this."),
+    int("millstream.balance.max.moves")
+        .default("4")
+        .between(1, 1000)
+        .cluster_wide()
+        .in_effect()
+        .doc("How many replicas the cluster copies at a time when it heals or evens out by itself."),
+    string(BALANCE_MODE_KEY)
+        .default("off")
+        .check(Check::OneOf(BALANCE_MODES))
+        .high()
+        .cluster_wide()
+        .in_effect()
+        .doc(
+            "Which replicas move by themselves: none (off), those of dead brokers (heal), or also those that make the cluster \
+             even (even). The default is heal in a cluster that release 0.4.0 or later has founded, and off in others.",
+        ),
+    boolean("millstream.balance.throttled")
+        .default("false")
+        .cluster_wide()
+        .in_effect()
+        .internal()
+        .doc(
+            "Whether millstream.balance.bytes.per.second applies now, to all moves without a throttle of their own. The \
+             cluster sets and removes it by itself.",
+        ),
     password("millstream.bootstrap.scram").in_effect().doc(
         "The first users of a new cluster, such as SCRAM-SHA-512=[name=admin,password=SECRET]. Separate users with a \
          semicolon. It applies only when the cluster is founded.",

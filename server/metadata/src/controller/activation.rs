@@ -1,6 +1,7 @@
 //! The first records of a newly active controller. They bootstrap an empty cluster and abort any open metadata
 //! transaction.
 
+use config::FOUNDING_BALANCE_MODE_KEY;
 use protocol::internal_records::metadata::{
     AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord,
 };
@@ -70,6 +71,9 @@ impl Controller {
         if has_elr {
             let value = self.options.min_in_sync_replicas.to_string();
             records.push(ConfigResource::all_brokers().record(MIN_IN_SYNC_REPLICAS.into(), Some(value.into())));
+        }
+        if self.options.founds_with_healing {
+            records.push(ConfigResource::all_brokers().record(FOUNDING_BALANCE_MODE_KEY.into(), Some("heal".into())));
         }
         records.push(EndTransactionRecord::default().into());
         records

@@ -15,6 +15,7 @@ use processors::{Runtime, RuntimeParts};
 use quorum::{ControllerHandle, ImageStream};
 use security::Authorizer;
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tracing::error;
 
 use super::file_limit;
@@ -52,6 +53,7 @@ pub(super) struct BrokerRole {
     pub(super) broker: RunningBroker,
     processors: Runtime,
     audit: Option<AuditWriter>,
+    balancing: JoinHandle<()>,
     open: RunningListeners,
 }
 
@@ -158,6 +160,7 @@ impl BrokerRole {
             .authorizer
             .audit()
             .map(|it| AuditWriter::start(it.clone(), Some(client.clone())));
+        let balancing = tokio::spawn(broker::keep_balanced(broker.broker().clone(), client.clone()));
         let limited = client.clone();
         http.open(GatewayParts {
             client,
@@ -184,12 +187,14 @@ impl BrokerRole {
             broker,
             processors,
             audit,
+            balancing,
             open,
         }
     }
 
     /// Leaves the cluster and closes the logs. Returns the broker epoch.
     pub(super) async fn stop(mut self, http: &mut Http) -> anyhow::Result<i64> {
+        self.balancing.abort();
         self.processors.stop().await;
         // After the broker has left, its own write could find no leader.
         let audit = match self.audit {

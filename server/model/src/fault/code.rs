@@ -41,6 +41,7 @@ fault_codes! {
     FencedBroker = "fenced_broker";
     UnreachableBroker = "unreachable_broker";
     UnderReplicatedPartitions = "under_replicated_partitions";
+    BalanceBlocked = "balance_blocked";
     LongTransaction = "long_transaction";
     ReplacedVoter = "replaced_voter";
     LaggingVoter = "lagging_voter";

@@ -160,6 +160,7 @@ fn of_cluster(fault: model::Fault, state: &ClusterState, brokers: &Brokers, now:
         FaultCode::UnenforcedAcls => format!("Broker {id} ignores the cluster's ACLs"),
         FaultCode::OutdatedAcls => format!("Broker {id} serves only super users"),
         FaultCode::UnauthorizedNodes => format!("Broker {id} refuses the other nodes"),
+        FaultCode::BalanceBlocked => "Replicas cannot move".to_owned(),
         FaultCode::StalledQueue => "A queue is stalled".to_owned(),
         FaultCode::LostSchemas => "The schema registry has lost schemas".to_owned(),
         FaultCode::Certificate => format!("Broker {id} needs a new certificate"),

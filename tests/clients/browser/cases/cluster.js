@@ -51,5 +51,14 @@ test("a_killed_broker_is_shown_and_recovers", (browser) =>
     await page.getByRole("button", { name: "Elect preferred leaders" }).click();
     await page.getByText("Every partition has its preferred leader.").waitFor();
     await replicas(victim, "1 leading, 2 in sync").waitFor();
+
+    await api.call("POST", "/api/v1/cluster/moves", JSON.stringify({ topic: "single", replicas: [1] }));
+    const balance = page.getByRole("region", { name: "Replica balance" });
+    await balance.getByRole("row", { name: /single-\d.*evens out replicas/ }).nth(1).waitFor();
+    await balance.getByText("under way").waitFor({ state: "detached" });
+    await checkBothWidths(page, "planned-moves", balance.getByRole("table"));
+    await balance.getByRole("button", { name: "Balance now" }).click();
+    await balance.getByText(/\d+ moves started/).waitFor();
+    await balance.getByText("No move would make the cluster more even.").waitFor();
     await page.close();
-  }));
+  }, ["millstream.balance.max.disk.percent=100"]));

@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::components::Components;
 use crate::follower_sessions::FollowerSession;
 use crate::partitions::{FollowerFetch, TopicKey, Watcher};
+use crate::throttles;
 
 /// The maximum wait, whatever the request asks for. A follower that has gone leaves its request behind.
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -97,14 +98,7 @@ fn read_partition(components: &Components, fetch: &FollowerFetch, read: &Session
         Ok(partition) => partition,
         Err(refusal) => return Some((Fetched::Refused(refusal.code), false)),
     };
-    // Below `min.insync.replicas`, producers wait for a follower to catch up.
-    let is_limited = partition.throttles().as_leader && {
-        let assignment = partition.assignment();
-        assignment.has_enough_in_sync() && !assignment.in_sync.contains(&fetch.follower.id)
-    };
-    let rate = is_limited
-        .then(|| broker.settings().replication.leader_throttle_bytes_per_second)
-        .flatten();
+    let rate = throttles::leader_rate(broker, &partition, fetch.follower.id);
     let is_throttled = rate.is_some_and(|rate| !throttle.allows(rate, fetch.now));
     let answer = partition.serve_follower(fetch, read, is_throttled)?;
     if rate.is_some() {
