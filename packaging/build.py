@@ -75,6 +75,8 @@ def stage(binary: Path, prefix: Path) -> None:
     write(prefix / ENTRY_POINT, template("container-entry-point"), mode=0o755)
     for path in PACKAGING.glob("monitoring/*"):
         write(prefix / "share/millstream/monitoring" / path.name, path.read_bytes())
+    for path in filter(Path.is_file, (PACKAGING / "helm").rglob("*")):
+        write(prefix / "share/millstream" / path.relative_to(PACKAGING), path.read_bytes())
     # xtask chooses the pages, so that `tidy` checks the links of the same files.
     output("cargo", "xtask", "manual", prefix / DOCUMENTS, cwd=ROOT)
     stage_licenses(prefix / DOCUMENTS / "licenses")

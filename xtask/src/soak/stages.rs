@@ -13,6 +13,7 @@ pub(crate) fn all() -> Vec<&'static Stage> {
 /// `cargo xtask soak acceptance` runs these, in about ten minutes.
 pub(super) const ACCEPTANCE: &[Stage] = &[
     Stage::new("install", 900, &["tests/install/run"]),
+    Stage::new("kubernetes", 1800, &["tests/kubernetes/run"]),
     Stage::new("schema-limits", 600, &["tests/acceptance/schema-limits.py"]),
     Stage::new("schema-clients", 900, &["tests/acceptance/schema-clients.py"]),
     Stage::new(
