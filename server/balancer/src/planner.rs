@@ -34,14 +34,15 @@ pub struct Round {
     pub start: Vec<Move>,
     /// The moves to dead brokers.
     pub cancel: Vec<TopicPartition>,
-    /// `None` if the round only waits for moves, and so has not looked for obstacles.
-    pub obstacles: Option<Vec<Obstacle>>,
+    pub obstacles: Vec<Obstacle>,
 }
 
 #[derive(Default, Debug)]
 pub struct Planner {
     down_since: BTreeMap<BrokerId, Monotonic>,
     progress: BTreeMap<TopicPartition, Progress>,
+    /// Those of the last plan. They stand while its moves run.
+    obstacles: Vec<Obstacle>,
 }
 
 /// The least that a move has had left to copy, and when that was.
@@ -94,29 +95,29 @@ impl Planner {
             is_busy |= partition.is_moving() && partition.has_leader && stalled.binary_search(name).is_err();
         }
 
-        let mut round = Round {
-            cancel,
-            ..Round::default()
-        };
-        if !is_busy && round.cancel.is_empty() {
+        let mut start = Vec::new();
+        if !is_busy && cancel.is_empty() {
             let plan = next_plan(cluster, settings, &dead, stalled.len());
-            round.start = plan.moves;
-            round.obstacles = Some(plan.obstacles);
-        }
-        if !stalled.is_empty() {
-            let obstacles = round.obstacles.get_or_insert_default();
-            obstacles.push(Obstacle::StalledMoves(stalled));
+            start = plan.moves;
+            self.obstacles = plan.obstacles;
         }
 
-        if foreign.is_empty() {
-            return round;
+        if !foreign.is_empty() {
+            let is_needed = !start.is_empty() || !cancel.is_empty();
+            return Round {
+                obstacles: Vec::from_iter(is_needed.then(|| Obstacle::ForeignBrokers(foreign.clone()))),
+                ..Round::default()
+            };
         }
-        let is_needed = !round.start.is_empty() || !round.cancel.is_empty();
+
+        let mut obstacles = self.obstacles.clone();
+        if !stalled.is_empty() {
+            obstacles.push(Obstacle::StalledMoves(stalled));
+        }
         Round {
-            obstacles: Some(Vec::from_iter(
-                is_needed.then(|| Obstacle::ForeignBrokers(foreign.clone())),
-            )),
-            ..Round::default()
+            start,
+            cancel,
+            obstacles,
         }
     }
 

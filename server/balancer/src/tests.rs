@@ -152,6 +152,20 @@ fn topics_of_one_partition_are_evened_out_by_their_total() {
 }
 
 #[test]
+fn a_plan_for_ten_thousand_partitions_on_twelve_brokers_wastes_no_copy() {
+    let mut cluster = cluster("abcabcabcabc", &[]);
+    for index in 0..10_008 {
+        let first = index as i32 % 3 * 3;
+        add(&mut cluster, name("t", index), ids(&[first + 1, first + 2, first + 3]));
+    }
+
+    let plan = plan_balance(&cluster, WHOLE);
+    complete(&mut cluster, &plan.moves);
+    assert_eq!(counts(&cluster, "", 3), [2502; 12]);
+    assert_eq!(copies(&plan.moves), 3 * 2502);
+}
+
+#[test]
 fn racks_count_more_than_an_even_share() {
     let mut cluster = cluster("aaabc", &[&[1, 2, 3][..]; 6]);
     let plan = plan_balance(&cluster, WHOLE);
@@ -309,8 +323,12 @@ fn a_move_holds_up_the_next_ones_only_while_it_makes_progress() {
     }
 
     let late = round(&mut planner, &cluster, &EVEN, minutes(19));
-    assert_eq!(late.obstacles, Some(vec![Obstacle::StalledMoves(vec![name("t", 0)])]));
+    assert_eq!(late.obstacles, [Obstacle::StalledMoves(vec![name("t", 0)])]);
     assert_eq!(late.start.len(), 3);
+
+    let moving = cluster.partitions.get_mut(&name("t", 0)).unwrap();
+    moving.log_bytes.insert(id(4), 50);
+    assert_eq!(round(&mut planner, &cluster, &EVEN, minutes(20)), Round::default());
 }
 
 #[test]
@@ -321,9 +339,9 @@ fn nothing_moves_by_itself_beside_a_foreign_broker() {
     let uneven = decide(&cluster("aa", &[&[1], &[1]]));
     assert_eq!(
         (uneven.start, uneven.obstacles),
-        (vec![], Some(vec![Obstacle::ForeignBrokers(foreign.clone())]))
+        (vec![], vec![Obstacle::ForeignBrokers(foreign.clone())])
     );
-    assert_eq!(decide(&cluster("aa", &[&[1], &[2]])).obstacles, Some(vec![]));
+    assert_eq!(decide(&cluster("aa", &[&[1], &[2]])).obstacles, []);
 }
 
 fn any_cluster() -> impl Strategy<Value = Cluster> {
@@ -374,7 +392,7 @@ proptest! {
             let Round { start, obstacles, .. } = round(&mut planner, &cluster, &settings, minutes(minute));
             if start.is_empty() {
                 let is_stranded = |partition: &Partition| partition.has_leader && partition.replicas.contains(&id(dead));
-                prop_assert!(!cluster.partitions.values().any(is_stranded) || obstacles != Some(vec![]));
+                prop_assert!(!cluster.partitions.values().any(is_stranded) || !obstacles.is_empty());
                 break;
             }
 

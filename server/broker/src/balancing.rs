@@ -161,9 +161,7 @@ impl Term {
             cancel,
             obstacles,
         } = self.planner.decide(&cluster, settings, &foreign, now);
-        if let Some(obstacles) = obstacles {
-            self.report(&obstacles);
-        }
+        self.report(&obstacles);
 
         if !cancel.is_empty() {
             let mut moves = self.client.list_moves(context).await?;
