@@ -1,13 +1,17 @@
 """A cluster that heals and evens out: by itself, and with `cluster balance`."""
 
 import collections
+import functools
+import subprocess
 
 from tests.cluster.beside_kafka import under_our_controller
 from tests.cluster.steps.admin import ALL_BROKERS, config_on
 from tests.cluster.steps.load import LibrdkafkaLoad
 from tests.cluster.steps.operator import CommandLine, Http, expect_refusal
 from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
+from tests.cluster.steps.security import Secured
 from tests.cluster.steps.topic import numbered
+from tests.harness import server as harness
 from tests.harness.cluster import BROKER, until, until_equal
 
 MODE = "millstream.balance.mode"
@@ -24,6 +28,10 @@ FULL_SPEED = {RATE: 1 << 30}
 
 def replica_counts(topic):
     return collections.Counter(broker for partition in topic.partitions() for broker in partition.replicas)
+
+
+def leader_counts(topic):
+    return collections.Counter(partition.replicas[0] for partition in topic.partitions())
 
 
 def is_done(http):
@@ -46,11 +54,10 @@ def new_broker_gets_its_share_and_a_dead_one_is_replaced_under_load(cluster, adm
     http = Http(second)
     with LibrdkafkaLoad(loaded) as load:
         cluster.start(cluster.add(4, BROKER))
+        until_equal(dict.fromkeys((1, 2, 3, 4), 9), lambda: replica_counts(filled), "the replicas of the filled topic")
+        until_equal(dict.fromkeys((1, 2, 3, 4), 3), lambda: replica_counts(loaded), "the replicas of the loaded topic")
+        until_equal(dict.fromkeys((1, 2, 3, 4), 3), lambda: leader_counts(filled), "the preferred leaders")
         until(lambda: is_done(http), "the cluster is even")
-        equal(dict.fromkeys((1, 2, 3, 4), 9), replica_counts(filled), "the replicas of the filled topic")
-        equal(dict.fromkeys((1, 2, 3, 4), 3), replica_counts(loaded), "the replicas of the loaded topic")
-        leaders = collections.Counter(partition.replicas[0] for partition in filled.partitions())
-        equal([3] * 4, list(leaders.values()), "the preferred leaders")
         load.wait_for_progress()
 
         # The dead broker is the planner, so another one must take that over too.
@@ -63,6 +70,10 @@ def new_broker_gets_its_share_and_a_dead_one_is_replaced_under_load(cluster, adm
     for partition in range(12):
         filled.expect_stored(cluster.brokers, VALUES[:2], partition)
     until_equal(None, lambda: config_on(second, "brokers", ALL_BROKERS, THROTTLED), "the rate limit")
+
+    admin.configure("brokers", ALL_BROKERS, {MODE: "heal"})
+    planner.start()
+    until_equal([], lambda: list(planner.log_directory.glob("filled-*")), "the replaced logs of the broker that has returned")
 
 
 @scenario
@@ -132,6 +143,70 @@ def balance_fills_an_empty_broker_and_repairs_racks_once(cluster, admin):
 
         equal(VALUES[:2], topic.read(), "the records")
         equal([], operator.balance(dry_run=True), "the moves of an even cluster")
+
+
+@scenario
+def replaced_log_is_kept_after_an_unclean_election(cluster, admin):
+    first, lost, behind, _ = cluster.form(combined=1, brokers=3, settings=ANY_DISK | {DEAD_AFTER: 1000, MODE: "off"})
+    topic = admin.create("shortened", [2, 3])
+    behind.stop()
+    topic.write("only on broker 2")
+    lost.stop()
+    behind.start()
+    admin.elect(topic, "unclean")
+
+    admin.configure("brokers", ALL_BROKERS, {MODE: "heal"})
+    topic.wait(lambda partition: lost.id not in partition.replicas and len(partition.isr) == 2, "is healed")
+    lost.start()
+    until(lambda: "stray_partitions" in str(Http(first).health()), "health reports the log")
+    assert any(b"only on broker 2" in path.read_bytes() for path in lost.log_directory.glob("shortened-*-stray/*.log"))
+
+
+@scenario
+def balance_that_waits_finishes_the_moves_of_an_earlier_run(cluster, admin):
+    first, _ = cluster.form(combined=1, brokers=1, settings=CRAWLING)
+    topic = admin.create("uneven", [1], [1])
+    for partition in (0, 1):
+        topic.write(*VALUES, partition=partition)
+    CommandLine(first).balance()
+
+    command = [harness.binary(), "--bootstrap", first.bootstrap, "cluster", "balance", "--wait"]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as waiting:
+        contains(waiting.stderr.readline(), "waiting for 1 move")
+        admin.configure("brokers", ALL_BROKERS, FULL_SPEED)
+        equal(0, waiting.wait(), "the exit code")
+    equal({1: 1, 2: 1}, replica_counts(topic), "the replicas")
+
+
+@scenario
+def balance_with_few_rights_is_refused_or_complete_and_limited(cluster, _admin):
+    secured = Secured(cluster, 1)
+    for name in ("public", "hidden"):
+        secured.run(f"topic create {name} --partitions 2")
+    secured.run(f"config set --all-brokers millstream.balance.max.disk.percent=100 {RATE}=1024")
+    for partition in (0, 1):
+        secured.run(f"topic produce hidden --partition {partition}", text=("x" * 100_000 + "\n") * 40)
+    secured.add_broker(cluster)
+
+    def expect_failure(user, reason, *options):
+        command = [harness.binary(), "--command-config", secured.login_file(user), "cluster", "balance", *options]
+        # The broker that answers may not have the newest ACLs yet.
+        run = functools.partial(subprocess.run, command, capture_output=True, text=True)
+        equal(1, until(run, f"balance says {reason}", lambda result: reason in result.stderr).returncode, "the exit code")
+
+    mover = secured.add_user("mover", "--operation Alter --cluster", "--operation Describe --topic public")
+    expect_failure(mover, "lacks the right Describe on the topics")
+    blind = secured.add_user("blind", "--operation Alter --cluster", "--operation Describe --topic *")
+    expect_failure(blind, "DescribeConfigs")
+    brokers_only = secured.add_user("brokers", "--operation Alter,AlterConfigs --cluster", "--operation Describe --topic *")
+    expect_failure(brokers_only, "AlterConfigs on topic", "--throttle", "1000")
+    assert "throttled" not in secured.run("config describe --broker 1")
+
+    api = secured.nodes[0].https(mover)
+    equal({"public"}, {move["topic"] for move in api.api("GET", "cluster/balance")["plan"]}, "the topics in the plan")
+    equal({"public"}, {move["topic"] for move in api.api("POST", "cluster/balance", {})["moves"]}, "the topics of the moves")
+    contains(secured.run("cluster moves"), "hidden")
+    until(lambda: THROTTLED in secured.run("config describe --all-brokers"), "the rate limit is set")
 
 
 @extended_scenario

@@ -139,6 +139,7 @@ def add_and_remove_a_broker(operator, page):
     operator.run_inline("cluster elect", "orders")
     until_equal(4, lambda: operator.partition()["leader"], "the leader")
 
+    operator.run_inline("cluster balance", "--dry-run")
     page.run("cluster drain")
     operator.run_inline("cluster undrain", "4")
     operator.secured.nodes.pop().stop()

@@ -223,6 +223,7 @@ pub struct PlannedMove {
 /// The result of a request to even out the cluster.
 #[derive(Serialize, ToSchema)]
 pub struct BalancingMoves {
+    /// Those in the topics that the caller may describe.
     pub moves: Vec<PartitionMove>,
     /// Why the cluster will still be uneven after the moves.
     pub obstacles: Vec<ClusterFault>,

@@ -66,6 +66,8 @@ struct Situation {
     settings: Settings,
     unfenced: BTreeSet<BrokerId>,
     dead: BTreeSet<BrokerId>,
+    /// An operator may drain a broker between two ticks.
+    fenced_replicas: usize,
     is_moving: bool,
 }
 
@@ -107,6 +109,7 @@ impl Term {
                 .map(|broker| broker.id)
                 .collect(),
             dead: self.planner.dead_brokers(&settings, now),
+            fenced_replicas: fenced_replicas(image),
             is_moving,
         });
         if situation == self.situation && now < self.round_due {
@@ -181,7 +184,7 @@ impl Term {
             );
         }
         let moves: Vec<Move> = start.iter().map(Move::from).collect();
-        self.client.start_balancing(context, &moves).await?;
+        self.client.start_balancing(context, context, &moves).await?;
 
         Ok(if cancel.is_empty() && moves.is_empty() {
             Acted::No
@@ -200,6 +203,15 @@ impl Term {
 enum Acted {
     Yes,
     No,
+}
+
+fn fenced_replicas(image: &Image) -> usize {
+    let fenced = image.cluster.brokers.values().filter(|broker| broker.fenced);
+    let replicas_of = |id: BrokerId| {
+        let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
+        partitions.filter(|partition| partition.replicas.contains(&id)).count()
+    };
+    fenced.map(|broker| replicas_of(broker.id)).sum()
 }
 
 fn planner_settings(balance: &BalanceSettings) -> Option<Settings> {

@@ -233,9 +233,13 @@ async fn keep_syncs(broker: Arc<Broker>) {
     }
 }
 
-/// Marks partition directories that are not in the metadata as stray and keeps them for the operator.
+/// Marks partition directories that are not in the metadata as stray, and keeps those that may be the last copy.
 pub(crate) fn set_strays_aside(broker: &Arc<Broker>) {
-    if let Err(error) = broker.directories().set_strays_aside(&broker.view().image, broker.id()) {
+    let now = broker.clock().monotonic();
+    if let Err(error) = broker
+        .directories()
+        .set_strays_aside(&broker.view().image, broker.id(), now)
+    {
         error!(error = describe(&error), "cannot rename stray partition directories");
     }
     broker

@@ -216,7 +216,13 @@ pub(crate) async fn balance(
 ) -> Result<Json<BalancingMoves>, Problem> {
     let wanted: BalanceCluster = body.parse()?;
     let options = options(wanted.throttle, &how)?;
-    let balanced = monitor::moves::balance(&gateway.client, &context, options).await?;
+    let mut balanced = monitor::moves::balance(&gateway.client, &context, &CallContext::node(), options).await?;
+
+    let authorizer = gateway.client.authorizer();
+    let is_visible = |topic: &str| authorizer.allows(&context, Operation::Describe, Resource::Topic(topic));
+    balanced
+        .moves
+        .retain(|started| is_visible(started.partition.topic.as_str()));
     Ok(Json(balanced.document()))
 }
 

@@ -175,6 +175,15 @@ fn fenced_fault(state: &ClusterState, id: BrokerId) -> Fault {
             " If its disk is lost, start an empty node with node.id={id}. To go on without it, run {}.",
             commands.join(", then ")
         );
+        if let Some(keys) = state
+            .balance_keys()
+            .filter(|keys| keys.mode != "off" && !partitions.is_empty())
+        {
+            remedy += &format!(
+                " Once it has been down for {} s, the cluster moves its replicas to the brokers that can take them.",
+                keys.dead_after_ms / 1000
+            );
+        }
     }
     Fault::of_cluster(FaultCode::FencedBroker, detail, remedy)
         .caused_by(&[id])

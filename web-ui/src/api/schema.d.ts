@@ -2908,6 +2908,7 @@ export interface components {
         };
         /** @description The result of a request to even out the cluster. */
         BalancingMoves: {
+            /** @description Those in the topics that the caller may describe. */
             moves: components["schemas"]["PartitionMove"][];
             /** @description Why the cluster will still be uneven after the moves. */
             obstacles: components["schemas"]["ClusterFault"][];

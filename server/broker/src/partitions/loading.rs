@@ -420,12 +420,19 @@ impl LogDirectories {
         outcome
     }
 
-    /// Marks partitions as stray if they are not in the metadata or are assigned to other brokers. See
-    /// [`LogDirectories::sweep_strays`].
-    pub(crate) fn set_strays_aside(&self, image: &Image, broker: BrokerId) -> Result<(), LogDirectoriesError> {
+    /// Marks partitions as stray if they are not in the metadata or are assigned to other brokers. Deletes those that have been
+    /// replaced. See [`LogDirectories::sweep_strays`] for the others.
+    pub(crate) fn set_strays_aside(
+        &self,
+        image: &Image,
+        broker: BrokerId,
+        now: Monotonic,
+    ) -> Result<(), LogDirectoriesError> {
         let mut state = self.lock();
-        for directory in state.directories.iter_mut().filter(|it| it.is_writable()) {
-            let mut strays = Vec::new();
+        let mut replaced = Vec::new();
+        let directories = state.directories.iter_mut().enumerate();
+        for (at, directory) in directories.filter(|(_, directory)| directory.is_writable()) {
+            let mut strays = BTreeMap::new();
             for folder in directory.log_directory.folders()? {
                 let partition = &folder.partition;
                 if folder.kind != FolderKind::Partition || partition.topic.as_str() == METADATA_TOPIC {
@@ -454,14 +461,28 @@ impl LogDirectories {
                 if known.is_some_and(|partition| partition.replicas.contains(&broker)) {
                     continue;
                 }
-                strays.push(folder.partition);
+                let in_sync_epoch = directory.log_directory.in_sync_epoch_of(partition);
+                let is_replaced =
+                    topic_id.is_some() && known.is_some_and(|known| strays::is_replaced(known, in_sync_epoch));
+                strays.insert(folder.partition, is_replaced);
             }
-            directory.log_directory.forget(&strays)?;
-            for partition in &strays {
+            directory
+                .log_directory
+                .forget(&Vec::from_iter(strays.keys().cloned()))?;
+            for (partition, is_replaced) in &strays {
                 let path = directory.log_directory.set_stray_aside(partition, unique()?)?;
+                if *is_replaced {
+                    replaced.push((at, path));
+                    continue;
+                }
                 warn!(folder = %path.display(), "the metadata does not assign this partition to this broker: directory marked as stray, not \
                      deleted");
             }
+        }
+
+        drop(state);
+        for (at, path) in replaced {
+            self.delete_stray(at, &path, "its replica has moved to other brokers", now)?;
         }
         Ok(())
     }

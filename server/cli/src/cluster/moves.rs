@@ -5,6 +5,7 @@ use std::mem::take;
 use std::time::Duration;
 
 use anyhow::Context;
+use api::cluster::ClusterStatus;
 use clap::Args;
 use client::admin::{Election, Move, MoveOptions, Selection};
 use model::{BrokerId, PartitionIndex, TopicName};
@@ -55,8 +56,8 @@ struct DestinationArgs {
 
 /// Even out the cluster once: spread partitions over racks, and give all brokers the same share of replicas and leaders.
 ///
-/// Without --throttle, the brokers copy at millstream.balance.bytes.per.second. With --wait, the new preferred leaders take over
-/// at the end.
+/// Without --throttle, the brokers copy at millstream.balance.bytes.per.second. With --wait, the moves that are under way finish
+/// first, and the new preferred leaders take over at the end.
 #[derive(Args, Debug)]
 pub struct BalanceArgs {
     #[command(flatten)]
@@ -128,7 +129,26 @@ pub(super) async fn start(session: &Session, args: MoveArgs) -> anyhow::Result<(
 
 pub(super) async fn balance(session: &Session, BalanceArgs { how }: BalanceArgs) -> anyhow::Result<()> {
     let Session { client, context } = session;
-    let balanced = monitor::moves::balance(client, context, how.options()).await?;
+    // A partition that is moving cannot be planned. These may be the moves of an interrupted run, with its throttle.
+    let running = if how.wait {
+        client.list_moves(context).await?
+    } else {
+        Vec::new()
+    };
+    if !running.is_empty() {
+        let obstacles = warn_of_obstacles(session, &running, BTreeSet::new()).await;
+        wait(session, &running, obstacles).await?;
+        client.clear_throttles(context, Some(&running)).await?;
+    }
+
+    let hidden = hidden_partitions(session).await?;
+    anyhow::ensure!(
+        hidden == 0,
+        "this user lacks the right Describe on the topics of {}, so the plan would not make the cluster even",
+        counted(hidden, "partition")
+    );
+
+    let balanced = monitor::moves::balance(client, context, context, how.options()).await?;
     if balanced.unsettled > 0 {
         let left_out = counted(balanced.unsettled, "partition");
         tell(&format!(
@@ -145,6 +165,22 @@ pub(super) async fn balance(session: &Session, BalanceArgs { how }: BalanceArgs)
         Some(obstacle) => anyhow::bail!("the cluster stays uneven. {} {}", obstacle.detail, obstacle.remedy),
         None => Ok(()),
     }
+}
+
+/// How many partitions this user cannot see. Only a broker of this release tells.
+async fn hidden_partitions(Session { client, context }: &Session) -> anyhow::Result<usize> {
+    // Asking before and after keeps a topic that is created or deleted meanwhile from counting as hidden.
+    let before = client.planning_state(context).await?.partitions.len();
+    let Some(json) = client.broker_survey(context).await? else {
+        return Ok(0);
+    };
+    let after = client.planning_state(context).await?.partitions.len();
+
+    let status: ClusterStatus =
+        serde_json::from_slice(&json).context("cannot read the broker's status of the cluster")?;
+    let brokers = status.nodes.iter().filter_map(|node| node.broker.as_ref());
+    let all: usize = brokers.map(|broker| broker.preferred_leaders).sum();
+    Ok(all.saturating_sub(before.max(after)))
 }
 
 pub(super) async fn drain(session: &Session, args: DrainArgs) -> anyhow::Result<()> {

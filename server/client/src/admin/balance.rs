@@ -108,14 +108,21 @@ impl From<&balancer::Move> for Move {
 impl Client {
     /// Starts `moves` at `millstream.balance.bytes.per.second`. The planner lifts that limit when nothing moves any more.
     ///
+    /// The limit is set with the rights of `limiter`.
+    ///
     /// # Errors
     /// If the controller refuses a move, such as one whose partition has got another replication factor since the plan. Other moves
     /// may have started.
-    pub async fn start_balancing(&self, context: &CallContext, moves: &[Move]) -> Result<(), Error> {
+    pub async fn start_balancing(
+        &self,
+        context: &CallContext,
+        limiter: &CallContext,
+        moves: &[Move],
+    ) -> Result<(), Error> {
         let copies = |planned: &Move| planned.to.iter().any(|id| !planned.from.contains(id));
         if moves.iter().any(copies) {
             let limit = ConfigChange::Set(THROTTLED.to_owned(), true.to_string());
-            self.alter_configs(context, &ConfigResource::BrokerDefault, &[limit], false)
+            self.alter_configs(limiter, &ConfigResource::BrokerDefault, &[limit], false)
                 .await?;
         }
         self.start_reassignments(context, moves, Factor::Kept).await

@@ -83,10 +83,13 @@ impl Client {
         if options.validate_only || moves.is_empty() {
             return Ok(());
         }
-        if let Some(rate) = options.throttle {
-            self.set_throttles(context, state, moves, rate).await?;
-        }
-        let started = self.start_planned_moves(context, moves).await;
+        let start = async {
+            if let Some(rate) = options.throttle {
+                self.set_throttles(context, state, moves, rate).await?;
+            }
+            self.start_planned_moves(context, moves).await
+        };
+        let started = start.await;
         if started.is_err()
             && options.throttle.is_some()
             && let Err(error) = self.clear_throttles(context, Some(moves)).await

@@ -29,8 +29,7 @@ impl Client {
         moves: &[Move],
         rate: u64,
     ) -> Result<(), Error> {
-        let rates = RATES.map(|key| ConfigChange::Set(key.to_owned(), rate.to_string()));
-        self.alter_running_brokers(context, state, &rates).await?;
+        // The topics come first. If one is refused, no rate has been set that `clear_throttles` would not know of.
         for (topic, lists) in throttled_replicas(state, moves) {
             let changes =
                 [0, 1].map(|side| ConfigChange::Set(THROTTLED_REPLICAS[side].to_owned(), lists[side].clone()));
@@ -43,7 +42,9 @@ impl Client {
             )
             .await?;
         }
-        Ok(())
+
+        let rates = RATES.map(|key| ConfigChange::Set(key.to_owned(), rate.to_string()));
+        self.alter_running_brokers(context, state, &rates).await
     }
 
     /// Removes the throttles from the topics of `moves`, or from all topics. A topic that is still moving keeps its

@@ -33,12 +33,34 @@ impl Balanced {
 }
 
 /// Starts all moves that make the cluster even. Without a throttle in `options`, they have the rate of balancing if the
-/// brokers know one.
+/// brokers know one. The rights of `planner` serve to read the cluster and to turn that rate on.
 ///
 /// # Errors
-/// If a broker with replicas is down. If the controller refuses a move, others may have started.
-pub async fn balance(client: &Client, context: &CallContext, options: MoveOptions) -> Result<Balanced, Error> {
-    let state = client.planning_state(context).await?;
+/// If a broker with replicas is down, or the brokers' settings cannot be read. If the controller refuses a move, others may have started.
+pub async fn balance(
+    client: &Client,
+    context: &CallContext,
+    planner: &CallContext,
+    options: MoveOptions,
+) -> Result<Balanced, Error> {
+    let state = client.planning_state(planner).await?;
+    // The plan would ignore cordons and the limits of disks and rate.
+    let mut running = state.brokers.keys().filter(|id| state.is_running(**id));
+    if let Some(id) = running.find(|id| {
+        state
+            .settings
+            .get(id)
+            .is_none_or(|settings| settings.listeners.is_empty())
+    }) {
+        let reason =
+            format!("cannot read the settings of broker {id}; this needs the right DescribeConfigs on the cluster");
+        return Err(refusal(
+            ErrorCode::ClusterAuthorizationFailed,
+            "balancing the cluster".to_owned(),
+            &reason,
+        ));
+    }
+
     let cluster = state.for_balancer();
     if let Some(id) = cluster.missing_brokers().first() {
         let reason = format!("broker {id} is down and has replicas; start it, or run `millstream cluster drain {id}`");
@@ -52,7 +74,7 @@ pub async fn balance(client: &Client, context: &CallContext, options: MoveOption
     let plan = plan_balance(&cluster, limits(&state));
     let moves: Vec<Move> = plan.moves.iter().map(Move::from).collect();
     if options == MoveOptions::default() && state.balance_keys().is_some() {
-        client.start_balancing(context, &moves).await?;
+        client.start_balancing(context, planner, &moves).await?;
     } else {
         client.start_moves(context, &state, &moves, options).await?;
     }

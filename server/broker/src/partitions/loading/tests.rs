@@ -65,7 +65,9 @@ fn a_folder_with_the_id_of_another_topic_that_is_there_is_left_alone() {
     assert!(refused(mine).is_ok());
     assert!(refused(gone).is_ok(), "a topic of this name that was deleted");
     assert!(matches!(refused(other), Err(LogDirectoriesError::Foreign(_))));
-    directories.set_strays_aside(&image, BrokerId::new(1)).unwrap();
+    directories
+        .set_strays_aside(&image, BrokerId::new(1), Monotonic::default())
+        .unwrap();
     assert_eq!(folders(temporary.path()), ["t-0"]);
 }
 
@@ -97,7 +99,9 @@ fn only_the_stray_directory_of_a_topic_whose_deletion_is_recorded_is_removed() {
     };
     replay.record(&deletion.into()).unwrap();
     let now = Monotonic::default();
-    directories.set_strays_aside(replay.image(), BrokerId::new(1)).unwrap();
+    directories
+        .set_strays_aside(replay.image(), BrokerId::new(1), Monotonic::default())
+        .unwrap();
     let kept = directories.sweep_strays(replay.image(), now);
     assert_eq!(
         Vec::from_iter(kept.iter().map(ToString::to_string)),
@@ -121,7 +125,7 @@ fn a_log_that_was_set_aside_comes_back_once_its_topic_is_known_again() {
     std::fs::write(log.join("of-this-log"), "").unwrap();
     // The metadata of another cluster.
     directories
-        .set_strays_aside(&Image::default(), BrokerId::new(1))
+        .set_strays_aside(&Image::default(), BrokerId::new(1), Monotonic::default())
         .unwrap();
     let [aside] = &folders(&second)[..] else {
         panic!("one folder")
