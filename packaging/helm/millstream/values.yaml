@@ -40,7 +40,7 @@ resources:
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. Without it, the chart creates an authority and a certificate.
   existingSecret: ""
-  # The subject of that certificate. Whoever has a certificate of the same authority with this subject is a super user.
+  # The subject of that certificate. Every certificate of the same authority with this subject logs in as a super user.
   subject: CN=millstream-node
   # Further names under which clients reach the HTTP API or bootstrap, such as that of an ingress.
   hosts: []

@@ -194,7 +194,7 @@ pub struct ClusterBalance {
     pub bytes_per_second: Option<u64>,
     /// The brokers that are down and have replicas. If there are any, the plan only replaces those.
     pub down_brokers: Vec<i32>,
-    /// The moves under way, whoever has started them.
+    /// The moves under way, automatic and manual.
     pub running_moves: usize,
     /// What they have yet to copy.
     pub running_bytes: u64,

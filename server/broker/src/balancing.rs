@@ -133,7 +133,7 @@ impl Term {
         };
     }
 
-    /// Lifts the rate limit once nothing moves, whoever has set it.
+    /// Lifts the rate limit once nothing moves, also if `cluster balance` or an earlier planner has set it.
     async fn follow_throttle(&mut self, is_throttled: bool, is_moving: bool, now: Monotonic) {
         if is_moving {
             self.idle_since = None;

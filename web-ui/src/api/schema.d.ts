@@ -3062,7 +3062,7 @@ export interface components {
              * @description What they have yet to copy.
              */
             running_bytes: number;
-            /** @description The moves under way, whoever has started them. */
+            /** @description The moves under way, automatic and manual. */
             running_moves: number;
         };
         /** @description Something that happened. */
