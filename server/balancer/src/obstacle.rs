@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::fault::brokers;
 use model::{BrokerId, Fault, FaultCode, TopicPartition};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -67,11 +68,6 @@ impl Obstacle {
             Obstacle::ForeignBrokers(_) | Obstacle::TooManyDown(_) | Obstacle::FullDisks(_) => fault,
         }
     }
-}
-
-fn brokers(ids: &BTreeSet<BrokerId>) -> String {
-    let shown: Vec<String> = ids.iter().map(ToString::to_string).collect();
-    format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, shown.join(", "))
 }
 
 fn counted(partitions: &[TopicPartition]) -> String {

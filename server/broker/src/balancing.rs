@@ -230,10 +230,7 @@ fn planner_settings(balance: &BalanceSettings) -> Option<Settings> {
 
 /// Balancing came in the same release as this feature.
 fn can_balance(broker: &BrokerRegistration) -> bool {
-    broker
-        .features
-        .iter()
-        .any(|range| &*range.feature == FeaturesImage::PLUGIN)
+    broker.lists(FeaturesImage::PLUGIN)
 }
 
 /// A survey takes several requests, so a move that ends meanwhile looks like a further replica. An image is one instant.

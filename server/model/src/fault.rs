@@ -83,6 +83,13 @@ impl Fault {
     }
 }
 
+/// `broker 1` or `brokers 1, 2`, for the text of a fault.
+#[must_use]
+pub fn brokers<'a>(ids: impl IntoIterator<Item = &'a BrokerId>) -> String {
+    let shown: Vec<String> = ids.into_iter().map(ToString::to_string).collect();
+    format!("broker{} {}", if shown.len() == 1 { "" } else { "s" }, shown.join(", "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ pub mod checksum;
 mod coordinator_partition;
 pub mod epoch;
 pub mod error_code;
-mod fault;
+pub mod fault;
 pub mod ids;
 mod key_hash;
 mod number;

@@ -7,6 +7,7 @@ use client::admin::{
     BrokerState, ClusterState, NodeSettings, OpenTransaction, PartitionState, Quorum, QuorumMember, TransactionStatus,
     except,
 };
+use model::fault::brokers;
 use model::{BrokerId, Fault, FaultCode, TopicPartition};
 
 /// A disk is full if less than a hundredth of it is free, and less than this.
@@ -482,12 +483,6 @@ fn lack(partition_count: usize) -> String {
         1 => "1 partition lacks".to_owned(),
         count => format!("{count} partitions lack"),
     }
-}
-
-/// `broker 1` or `brokers 1, 2`.
-fn brokers(ids: &[BrokerId]) -> String {
-    let shown: Vec<String> = ids.iter().map(ToString::to_string).collect();
-    format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, shown.join(", "))
 }
 
 #[cfg(test)]

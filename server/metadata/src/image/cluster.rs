@@ -95,13 +95,17 @@ impl BrokerRegistration {
         features.any(|it| &*it.feature == FeaturesImage::STREAMS && it.greatest > 0)
     }
 
+    /// Whether the broker has registered `feature`, at any level.
+    #[must_use]
+    pub fn lists(&self, feature: &str) -> bool {
+        self.features.iter().any(|range| &*range.feature == feature)
+    }
+
     /// Whether the broker runs a Millstream release without [`FeaturesImage::PLUGIN`].
     #[must_use]
     pub fn has_outdated_plugin_host(&self) -> bool {
-        let lists = |feature: &str| self.features.iter().any(|range| &*range.feature == feature);
-
         // An older Kafka broker lists neither feature.
-        lists(FeaturesImage::STREAMS) && !self.is_kafka() && !lists(FeaturesImage::PLUGIN)
+        self.lists(FeaturesImage::STREAMS) && !self.is_kafka() && !self.lists(FeaturesImage::PLUGIN)
     }
 
     /// Whether it may lead and be in sync.
