@@ -54,6 +54,7 @@ const LAYERS: &[Layer] = &[
     deterministic("storage", &["model", "protocol"]),
     deterministic("raft", &["model", "protocol"]),
     deterministic("balancer", &["model"]),
+    deterministic("archive", &["model", "storage"]),
     deterministic("config", &["model"]),
     deterministic("metadata", &["model", "protocol", "security", "config"]),
     deterministic("replication", &["model", "protocol", "storage", "config", "metadata"]),
@@ -84,7 +85,7 @@ const LAYERS: &[Layer] = &[
         "client",
         &["balancer", "memory", "model", "protocol", "security", "tls", "network"],
     ),
-    shell("bucket", &["model", "client"]),
+    shell("bucket", &["archive", "model", "client"]),
     shell(
         "registry",
         &["model", "config", "plugin", "schemas", "security", "client"],
@@ -92,6 +93,8 @@ const LAYERS: &[Layer] = &[
     shell(
         "broker",
         &[
+            "archive",
+            "bucket",
             "balancer",
             "memory",
             "schemas",

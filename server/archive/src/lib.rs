@@ -1,0 +1,5 @@
+//! The archive.
+
+mod store;
+
+pub use store::{Condition, Object, Store, StoreError, Version};
