@@ -1,4 +1,4 @@
-//! The operations that both kinds of store have.
+//! The operations that both kinds of store have. Those that only an archive needs are in `archive_store`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -14,16 +14,19 @@ use crate::{Error, ObjectName, Settings};
 pub(crate) const OBJECT_BYTES_MAX: usize = 256 << 20;
 /// Query engines pass over a name that begins with `_`. The object stays, so nobody needs the right to delete.
 const CHECK_NAME: &str = "_millstream_check";
-const CHECK_CONTENT: &[u8] = b"Millstream has written this to check that the store does not replace objects.\n";
+pub(crate) const CHECK_CONTENT: &[u8] =
+    b"Millstream has written this to check that the store does not replace objects.\n";
 
 pub struct Bucket {
     url: String,
-    store: Store,
+    pub(crate) store: Store,
     /// Whether the store has been seen to refuse a second object of one name.
     keeps_objects: AtomicBool,
+    /// Whether the store has also been seen to replace only the version that a write names.
+    pub(crate) compares_versions: AtomicBool,
 }
 
-enum Store {
+pub(crate) enum Store {
     Directory(Directory),
     S3(S3),
 }
@@ -51,6 +54,7 @@ impl Bucket {
             url: settings.url,
             store,
             keeps_objects: AtomicBool::new(false),
+            compares_versions: AtomicBool::new(false),
         })
     }
 
@@ -90,7 +94,7 @@ impl Bucket {
     }
 
     /// Some stores ignore `If-None-Match`. A writer that has been replaced could then overwrite the object of its successor.
-    async fn check_condition(&self) -> Result<(), Error> {
+    pub(crate) async fn check_condition(&self) -> Result<(), Error> {
         for _ in 0..2 {
             if self.put(&check_name(), Bytes::from_static(CHECK_CONTENT)).await? == Creation::Exists {
                 self.keeps_objects.store(true, Ordering::Relaxed);
@@ -108,6 +112,6 @@ impl Bucket {
     }
 }
 
-fn check_name() -> ObjectName {
+pub(crate) fn check_name() -> ObjectName {
     ObjectName::new(CHECK_NAME).expect("the name is valid")
 }

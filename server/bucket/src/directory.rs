@@ -5,7 +5,10 @@
 //! ```
 //! A link never replaces a file, also over NFS. A draft has neither the name nor the directory of its object, so no reader takes it for one.
 //!
-//! Other programs may write to the directory too. So no symbolic link below it is followed, and only drafts are ever removed.
+//! Other programs may write to the directory too. So no symbolic link below it is followed, and `create` removes only drafts.
+
+mod listing;
+mod versions;
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -26,6 +29,8 @@ pub(crate) const DRAFTS: &str = ".millstream-drafts";
 /// The writer of an older draft is taken for dead. If it lives, its write fails and is repeated.
 pub(crate) const DRAFT_AGE_MAX: Duration = Duration::from_secs(3600);
 const DRAFT_SUFFIX: &str = ".draft";
+/// A deletion removes the folders that it empties, also one that a writer has just made.
+const LINK_ATTEMPTS_MAX: usize = 16;
 const SWEPT_DRAFTS_MAX: usize = 1_000;
 /// A call to a mount that hangs keeps its thread, even if its caller has given up.
 const THREADS_MAX: usize = 8;
@@ -71,36 +76,65 @@ impl Directory {
 }
 
 fn create(root: &Path, name: &ObjectName, content: &[u8]) -> Result<Creation, Error> {
-    let path = root.join(name.as_str());
-    let (folders, file_name) = split(name);
-    let make = |folders: &str| {
-        let made = fs::create_dir_all(root).and_then(|()| descend(root, folders, true));
-        made.map_err(|error| Error::of_file("create", &root.join(folders), &error))
-    };
-    let drafts = make(DRAFTS)?.pop().expect("it has at least the root");
-    let directories = make(folders)?;
-    let directory = directories.last().expect("it has at least the root");
-
     let prefix = draft_prefix(name);
-    let random =
-        getrandom::u64().map_err(|error| Error::of_file("write", &path, &io::Error::other(error.to_string())))?;
-    let draft = format!("{prefix}{random:016x}{DRAFT_SUFFIX}");
-    let written = write_synced(&drafts, &draft, content);
-    let linked = written.and_then(|()| Ok(linkat(&drafts, &draft, directory, file_name, AtFlags::empty())?));
-    // A draft that stays is swept later.
-    let _ = unlinkat(&drafts, &draft, AtFlags::empty());
+    let draft = Draft::write(root, name, &prefix, content)?;
 
-    let creation = match linked {
-        Ok(()) => Creation::Created,
-        // A rival that has won may also have swept the draft.
-        Err(_) if open_file(directory, file_name).is_ok() => Creation::Exists,
-        Err(error) => return Err(Error::of_file("write", &path, &error)),
+    let mut attempts = 1;
+    let (creation, directories) = loop {
+        match link(root, name, &draft) {
+            Err(error) if error.kind() == ErrorKind::NotFound && attempts < LINK_ATTEMPTS_MAX => attempts += 1,
+            linked => break linked.map_err(|error| Error::of_file("write", &root.join(name.as_str()), &error))?,
+        }
     };
 
     // The writer of an existing file may have died before this step.
+    let (folders, _) = split(name);
     sync_directories(root, &directories).map_err(|error| Error::of_file("sync", &root.join(folders), &error))?;
-    sweep(&drafts, &prefix);
+    sweep(&draft.folder, &prefix);
     Ok(creation)
+}
+
+/// Also returns the directories on the way to the object.
+fn link(root: &Path, name: &ObjectName, draft: &Draft) -> io::Result<(Creation, Vec<File>)> {
+    let (folders, file_name) = split(name);
+    let directories = descend(root, folders, true)?;
+    let directory = directories.last().expect("it has at least the root");
+
+    match linkat(&draft.folder, &draft.name, directory, file_name, AtFlags::empty()) {
+        Ok(()) => Ok((Creation::Created, directories)),
+        // A rival that has won may also have swept the draft.
+        Err(_) if open_file(directory, file_name).is_ok() => Ok((Creation::Exists, directories)),
+        Err(errno) => Err(errno.into()),
+    }
+}
+
+/// A synced file with the content of an object. It is removed when it is dropped.
+struct Draft {
+    folder: File,
+    name: String,
+}
+
+impl Draft {
+    fn write(root: &Path, object: &ObjectName, prefix: &str, content: &[u8]) -> Result<Self, Error> {
+        let made = fs::create_dir_all(root).and_then(|()| open_folder(root, DRAFTS, true));
+        let folder = made.map_err(|error| Error::of_file("create", &root.join(DRAFTS), &error))?;
+
+        let unwritten = |error: io::Error| Error::of_file("write", &root.join(object.as_str()), &error);
+        let random = getrandom::u64().map_err(|error| unwritten(io::Error::other(error.to_string())))?;
+        let draft = Draft {
+            folder,
+            name: format!("{prefix}{random:016x}{DRAFT_SUFFIX}"),
+        };
+        write_synced(&draft.folder, &draft.name, content).map_err(unwritten)?;
+        Ok(draft)
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // A draft that stays is swept later.
+        let _ = unlinkat(&self.folder, &self.name, AtFlags::empty());
+    }
 }
 
 fn split(name: &ObjectName) -> (&str, &str) {
@@ -121,6 +155,25 @@ fn descend(root: &Path, folders: &str, creates: bool) -> io::Result<Vec<File>> {
         opened.push(open_at(parent, folder, OFlags::DIRECTORY)?);
     }
     Ok(opened)
+}
+
+fn open_folder(root: &Path, folders: &str, creates: bool) -> io::Result<File> {
+    Ok(descend(root, folders, creates)?
+        .pop()
+        .expect("it has at least the root"))
+}
+
+/// `None` if something below the root is missing. A missing root is an error, because its disk may not be mounted.
+fn if_there<T>(root: &Path, outcome: io::Result<T>) -> io::Result<Option<T>> {
+    match outcome {
+        Ok(found) => Ok(Some(found)),
+        Err(error) if error.kind() == ErrorKind::NotFound && root.is_dir() => Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound => Err(io::Error::new(
+            ErrorKind::NotFound,
+            format!("the directory {} does not exist", root.display()),
+        )),
+        Err(error) => Err(error),
+    }
 }
 
 fn open_at(directory: &File, name: &str, flags: OFlags) -> io::Result<File> {
@@ -198,7 +251,7 @@ fn sweep(drafts: &File, finished_prefix: &str) {
 
 fn read(root: &Path, name: &ObjectName) -> io::Result<Bytes> {
     let (folders, file_name) = split(name);
-    let directory = descend(root, folders, false)?.pop().expect("it has at least the root");
+    let directory = open_folder(root, folders, false)?;
     let file = open_file(&directory, file_name)?;
     let size = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
     if size > OBJECT_BYTES_MAX {

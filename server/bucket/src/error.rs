@@ -20,6 +20,10 @@ pub enum Error {
     InvalidAnswer,
     #[error("the store ignores If-None-Match, so it could replace an object")]
     IgnoresCondition,
+    #[error("the store does not honour If-Match, so a former leader could overwrite the manifest of its successor")]
+    IgnoresVersion,
+    #[error("{0:?} is not a valid name of an object")]
+    InvalidName(String),
     #[error("the object or the answer is too large")]
     TooLarge,
     #[error("cannot {action} {path}: {cause}")]

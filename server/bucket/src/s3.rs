@@ -6,12 +6,13 @@
 use std::path::{Path as FilePath, PathBuf};
 use std::time::Duration;
 
+use archive::{Condition, Object, Version};
 use bytes::Bytes;
 use client::Connector;
-use futures_util::FutureExt;
+use futures_util::{FutureExt, StreamExt};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStore, PutMode, RetryConfig};
+use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutResult, RetryConfig, UpdateVersion};
 
 use crate::settings::{Credentials, S3Location};
 use crate::transport::Transport;
@@ -36,6 +37,8 @@ impl S3 {
             .with_endpoint(location.endpoint.to_string())
             .with_region(location.region)
             .with_bucket_name(location.bucket)
+            // Not every store has the request that deletes several objects.
+            .with_disable_bulk_delete(true)
             .with_retry(RetryConfig {
                 max_retries: RETRIES_MAX,
                 retry_timeout: RETRY_TIME_MAX,
@@ -57,9 +60,88 @@ impl S3 {
     }
 
     pub(crate) async fn create(&self, name: &ObjectName, content: Bytes) -> Result<Creation, Error> {
+        let written = self.write(name, content, PutMode::Create).await?;
+        Ok(written.map_or(Creation::Exists, |_| Creation::Created))
+    }
+
+    pub(crate) async fn put(
+        &self,
+        name: &ObjectName,
+        content: Bytes,
+        condition: Condition,
+    ) -> Result<Option<Version>, Error> {
+        let mode = match condition {
+            Condition::Absent => PutMode::Create,
+            Condition::Is(Version(e_tag)) => PutMode::Update(UpdateVersion {
+                e_tag: Some(e_tag),
+                version: None,
+            }),
+        };
+        let written = self.write(name, content, mode).await?;
+        written.map(|written| version_of(written.e_tag)).transpose()
+    }
+
+    pub(crate) async fn get(&self, name: &ObjectName) -> Result<Option<Object>, Error> {
+        let path = self.path(name);
+        let reading = async {
+            let found = self.store.get_opts(&path, GetOptions::default()).await?;
+            let e_tag = found.meta.e_tag.clone();
+            Ok((found.bytes().await?, e_tag))
+        };
+
+        match reading.await.map_err(|error| self.explain(&error)) {
+            Ok((content, e_tag)) => Ok(Some(Object {
+                content,
+                version: version_of(e_tag)?,
+            })),
+            Err(error) if is_missing_object(&error) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) async fn list(
+        &self,
+        folder: &ObjectName,
+        found: &mut (dyn FnMut(&str, u64) + Send),
+    ) -> Result<(), Error> {
+        let prefix = self
+            .prefix
+            .as_ref()
+            .map(|prefix| format!("{prefix}/"))
+            .unwrap_or_default();
+        let mut objects = self.store.list(Some(&self.path(folder)));
+
+        while let Some(object) = objects.next().await {
+            let object = object.map_err(|error| self.explain(&error))?;
+            let name = object.location.as_ref().strip_prefix(&prefix);
+            // Other programs may have left objects that no request of this crate can name.
+            if let Some(name) = name.and_then(ObjectName::new) {
+                found(name.as_str(), object.size);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn delete(&self, name: &ObjectName) -> Result<(), Error> {
+        let deleted = self.store.delete(&self.path(name)).await;
+        match deleted.map_err(|error| self.explain(&error)) {
+            Err(error) if is_missing_object(&error) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    pub(crate) async fn read(&self, name: &ObjectName) -> Result<Bytes, Error> {
+        let path = self.path(name);
+        let reading = async { self.store.get_opts(&path, GetOptions::default()).await?.bytes().await };
+        reading.await.map_err(|error| self.explain(&error))
+    }
+
+    /// `None` if the condition of the mode does not hold.
+    async fn write(&self, name: &ObjectName, content: Bytes, mode: PutMode) -> Result<Option<PutResult>, Error> {
+        let replaces = matches!(mode, PutMode::Update(_));
         let store = self.store.clone();
         let path = self.path(name);
-        let mut put = Box::pin(async move { store.put_opts(&path, content.into(), PutMode::Create.into()).await });
+        let mut put = Box::pin(async move { store.put_opts(&path, content.into(), mode.into()).await });
 
         // The first poll hashes the content, which takes too long for a thread that serves sockets.
         let begun = tokio::task::spawn_blocking(move || (put.as_mut().now_or_never(), put));
@@ -69,17 +151,12 @@ impl S3 {
         };
 
         match outcome.map_err(|error| self.explain(&error)) {
-            Ok(_) => Ok(Creation::Created),
+            Ok(written) => Ok(Some(written)),
             // Some stores answer 304, as for a read.
-            Err(Error::Refused { status: 304 | 412, .. }) => Ok(Creation::Exists),
+            Err(Error::Refused { status: 304 | 412, .. }) => Ok(None),
+            Err(error) if replaces && is_missing_object(&error) => Ok(None),
             Err(error) => Err(error),
         }
-    }
-
-    pub(crate) async fn read(&self, name: &ObjectName) -> Result<Bytes, Error> {
-        let path = self.path(name);
-        let reading = async { self.store.get_opts(&path, GetOptions::default()).await?.bytes().await };
-        reading.await.map_err(|error| self.explain(&error))
     }
 
     fn path(&self, name: &ObjectName) -> Path {
@@ -97,6 +174,15 @@ impl S3 {
             .or_else(|| check_token_file(self.token_file.as_deref()?).err())
             .unwrap_or(Error::InvalidAnswer)
     }
+}
+
+/// A missing bucket has the same status, and so has a wrong endpoint.
+fn is_missing_object(error: &Error) -> bool {
+    matches!(error, Error::Refused { status: 404, code: Some(code), .. } if code == "NoSuchKey")
+}
+
+fn version_of(e_tag: Option<String>) -> Result<Version, Error> {
+    e_tag.map(Version).ok_or(Error::InvalidAnswer)
 }
 
 fn with_credentials(builder: AmazonS3Builder, credentials: Credentials) -> AmazonS3Builder {

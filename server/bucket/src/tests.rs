@@ -1,5 +1,6 @@
 //! One suite for both kinds of store, and what only one of them can get wrong. Every address is that of a mock on loopback.
 
+mod archive_store;
 mod mock;
 
 use std::fs::{self, File};

@@ -139,7 +139,7 @@ fn code_in(body: &[u8]) -> Option<String> {
     (is_words && code.len() <= CODE_BYTES_MAX).then(|| code.to_owned())
 }
 
-/// The library repeats a request after an error of the kind `Request`. That is safe, because every write is conditional.
+/// The library repeats a request after an error of the kind `Request`. That is safe, because every write is conditional or a deletion.
 fn kind_of(error: &Error) -> HttpErrorKind {
     // S3 answers 409 to a conditional write that has met another operation. It does not say that the object exists.
     match error.status() {
