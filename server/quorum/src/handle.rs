@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use metadata::Image;
 use metadata::image::BrokerEpoch;
-use model::{BrokerId, ControllerEpoch};
+use model::{BrokerId, ControllerEpoch, Uuid};
 use protocol::{Request, Response};
-use raft::{Address, KRaftVersion, RoleName, SnapshotId};
+use raft::{Address, KRaftVersion, Mark, RoleName, SnapshotId};
 use storage::Disk;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -27,6 +27,7 @@ pub struct Status {
     pub has_caught_up: bool,
     pub voter_count: usize,
     pub kraft_version: KRaftVersion,
+    pub mark: Option<Mark>,
 }
 
 impl Status {
@@ -41,6 +42,7 @@ impl Status {
             has_caught_up: raft.has_caught_up(),
             voter_count: log.voters().len(),
             kraft_version: log.history().kraft_version(),
+            mark: raft.identity().mark,
         }
     }
 }
@@ -130,6 +132,15 @@ impl ControllerHandle {
     #[must_use]
     pub fn status(&self) -> Status {
         self.status.borrow().clone()
+    }
+
+    /// The id of the quorum's founding and, after a recovery, the id that it replaces. An observer learns both from its leader.
+    /// `None` until then, and under a leader that is Apache Kafka or an earlier release.
+    #[must_use]
+    pub fn founding(&self) -> Option<(Uuid, Option<Uuid>)> {
+        let mark = self.status.borrow().mark?;
+        let replaces = mark.recovery.map(|recovery| recovery.replaces);
+        Some((mark.id, replaces.filter(|id| !id.is_zero())))
     }
 
     /// What the node waits for and why, unless it takes part in a working quorum.

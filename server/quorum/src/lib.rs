@@ -48,4 +48,4 @@ pub use node::{Call, Node, NodeError, Output};
 pub use operations::is_not_controller;
 pub use options::NodeOptions;
 pub use recovery::{Survivor, discard_log};
-pub use snapshot_file::SnapshotError;
+pub use snapshot_file::{SnapshotError, encode_snapshot};

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use metadata::controller::bootstrap_records;
-use metadata::{MetadataVersion, RecordError, seal};
+use metadata::{Image, MetadataVersion, RecordError, seal};
 use model::record_batch::{BatchBuilder, BatchError, BatchOptions, Batches, DecompressionLimit, records};
 use model::{ControllerEpoch, LeaderEpoch, Offset, Timestamp};
 use protocol::DecodeError;
@@ -129,11 +129,62 @@ pub(crate) fn write<D: Disk>(
     let io = |error| SnapshotError::Io { id, error };
     let target = path(directory, id);
     let part = part_path(directory, id);
+    let file = disk.open(&part, OpenMode::Replace).map_err(io)?;
+
+    let mut size_bytes = 0;
+    encode(frame, records, version, &mut |batch| {
+        file.write_all_at(&[IoSlice::new(batch)], size_bytes)?;
+        size_bytes += batch.len() as u64;
+        Ok(())
+    })?;
+
+    file.sync().map_err(io)?;
+    disk.rename(&part, &target).map_err(io)?;
+    disk.sync_directory(directory).map_err(io)?;
+    Ok(size_bytes)
+}
+
+/// The image as the content of a snapshot file. It names no voters, because a restored cluster has its own.
+///
+/// # Errors
+/// If a record cannot be encoded in the image's metadata version.
+pub fn encode_snapshot(image: &Image, now: Timestamp) -> Result<Bytes, SnapshotError> {
+    let frame = Frame {
+        id: SnapshotId {
+            end_offset: image.end_offset,
+            epoch: image.epoch,
+        },
+        last_timestamp: image.last_timestamp,
+        kraft_version: KRaftVersion::Static,
+        voters: &VoterSet::EMPTY,
+        now,
+    };
+
+    let mut content = Vec::new();
+    encode(
+        &frame,
+        image.records(),
+        image.features.metadata_version_or_latest(),
+        &mut |batch| {
+            content.extend_from_slice(batch);
+            Ok(())
+        },
+    )?;
+    Ok(content.into())
+}
+
+/// Gives each batch of a snapshot to `put`.
+fn encode(
+    frame: &Frame<'_>,
+    records: impl Iterator<Item = MetadataRecord>,
+    version: MetadataVersion,
+    put: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+) -> Result<(), SnapshotError> {
+    let id = frame.id;
     let mut output = Output {
         id,
         epoch: LeaderEpoch::new(id.epoch.get()),
-        file: disk.open(&part, OpenMode::Replace).map_err(io)?,
-        position: 0,
+        put,
         next_offset: Offset::ZERO,
     };
     output.control(
@@ -155,23 +206,18 @@ pub(crate) fn write<D: Disk>(
     if !batch.is_empty() {
         output.put(batch)?;
     }
-    output.control(&[snapshot_footer()], frame.now)?;
-    output.file.sync().map_err(io)?;
-    disk.rename(&part, &target).map_err(io)?;
-    disk.sync_directory(directory).map_err(io)?;
-    Ok(output.position)
+    output.control(&[snapshot_footer()], frame.now)
 }
 
 /// A snapshot that is being written.
-struct Output<F> {
+struct Output<'a> {
     id: SnapshotId,
     epoch: LeaderEpoch,
-    file: F,
-    position: u64,
+    put: &'a mut dyn FnMut(&[u8]) -> io::Result<()>,
     next_offset: Offset,
 }
 
-impl<F: File> Output<F> {
+impl Output<'_> {
     fn batch(&self, control: bool) -> BatchBuilder {
         BatchBuilder::new(BatchOptions {
             base_offset: self.next_offset,
@@ -192,9 +238,7 @@ impl<F: File> Output<F> {
         let id = self.id;
         let count = i64::from(batch.record_count());
         let bytes = batch.build().map_err(|error| SnapshotError::Batch { id, error })?;
-        let written = self.file.write_all_at(&[IoSlice::new(&bytes)], self.position);
-        written.map_err(|error| SnapshotError::Io { id, error })?;
-        self.position += bytes.len() as u64;
+        (self.put)(&bytes).map_err(|error| SnapshotError::Io { id, error })?;
         self.next_offset = self.next_offset.plus(count);
         Ok(())
     }
@@ -222,10 +266,17 @@ pub(crate) fn read<D: Disk>(disk: &D, directory: &Path, id: SnapshotId) -> Resul
 
 pub(crate) fn read_file<D: Disk>(disk: &D, path: &Path, id: SnapshotId) -> Result<Contents, SnapshotError> {
     let bytes = read_small_file(disk, path, SNAPSHOT_BYTES_MAX);
-    let bytes = Bytes::from(bytes.map_err(|error| SnapshotError::Io { id, error })?);
+    decode(
+        &Bytes::from(bytes.map_err(|error| SnapshotError::Io { id, error })?),
+        id,
+    )
+}
+
+/// `id` is only for errors.
+pub(crate) fn decode(bytes: &Bytes, id: SnapshotId) -> Result<Contents, SnapshotError> {
     let mut contents = Contents::default();
     let (mut has_header, mut has_footer) = (false, false);
-    for batch in Batches::new(&bytes) {
+    for batch in Batches::new(bytes) {
         let batch = batch.map_err(|error| SnapshotError::Batch { id, error })?;
         batch.check_crc().map_err(|error| SnapshotError::Batch { id, error })?;
         if has_footer {

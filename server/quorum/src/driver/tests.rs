@@ -119,3 +119,17 @@ async fn no_request_is_dropped_when_more_arrive_than_the_queue_holds() {
     assert!(calls.join_all().await.iter().all(Result::is_ok));
     quorum.stop().await.unwrap();
 }
+
+#[tokio::test]
+async fn the_founding_stays_the_same_after_a_restart() {
+    let disk = SimDisk::new(4);
+    let directory_id = formatted(&disk);
+    let quorum = running(&disk, directory_id, 1).await;
+    let (id, replaces) = quorum.handle().founding().unwrap();
+    assert_eq!(replaces, None);
+    quorum.stop().await.unwrap();
+
+    let quorum = running(&disk, directory_id, 2).await;
+    assert_eq!(quorum.handle().founding(), Some((id, None)));
+    quorum.stop().await.unwrap();
+}
