@@ -56,6 +56,8 @@ pub(crate) struct Leader {
     followers: BTreeMap<BrokerId, Progress>,
     pending: Option<PendingChange>,
     pub(crate) markers: WrittenMarkers,
+    /// A backup point is being taken.
+    pub(crate) is_held: bool,
 }
 
 impl Leader {
@@ -66,6 +68,7 @@ impl Leader {
             followers: BTreeMap::new(),
             pending: None,
             markers: WrittenMarkers::default(),
+            is_held: false,
         };
         leader.on_state(state, now);
         leader
@@ -157,6 +160,9 @@ impl Leader {
     pub(crate) fn committed(&self, state: &PartitionState, own: Offset) -> Option<Offset> {
         // Replicas that left a set this small stay electable, so they must not miss a commit (KIP-966).
         if !state.has_enough_in_sync() {
+            return None;
+        }
+        if self.is_held {
             return None;
         }
         let mut committed = own;

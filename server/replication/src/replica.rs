@@ -8,6 +8,7 @@
 //!   `min.insync.replicas` they keep waiting: their records stay in the log, and a retry would store them twice.
 
 mod following;
+mod holding;
 mod leading;
 mod torn_tail;
 mod transacting;

@@ -40,7 +40,7 @@ pub use disk::{Disk, File, GuardedDisk, RealDisk, SimDisk};
 pub use leader_epochs::{EpochEnd, EpochStart, LeaderEpochs};
 pub use log_directory::LogDirectory;
 pub use log_reader::{
-    DamagedRange, LogReader, Read, ReadError, ReadRequest, ReadSource, SegmentBytes, TimestampOffset,
+    DamagedRange, LogReader, PinnedLog, Read, ReadError, ReadRequest, ReadSource, SegmentBytes, TimestampOffset,
 };
 pub use options::{CompressionPolicy, Durability, LogOptions};
 pub use partition_log::{

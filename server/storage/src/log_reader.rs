@@ -11,6 +11,7 @@
 
 mod buffers;
 mod large_batches;
+mod pinned;
 mod source;
 mod timestamps;
 
@@ -30,6 +31,7 @@ use crate::quarantine::Quarantine;
 use crate::segment::{Segment, Wait, fill};
 use crate::transactions::IndexFiles;
 
+pub use pinned::PinnedLog;
 pub use source::{ReadSource, SegmentBytes};
 pub use timestamps::TimestampOffset;
 
