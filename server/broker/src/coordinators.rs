@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use ::coordinator::share::ShareShard;
 use ::coordinator::{GroupShard, TransactionShard};
+use config::TopicSettings;
 use model::{PartitionIndex, TopicName};
 
 use crate::internal_topics::{OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC};
@@ -66,10 +67,11 @@ impl Coordinators {
     }
 
     /// Starts the coordinator of a partition that this node leads, if its topic has coordinators and it is not running.
-    pub(crate) fn start(&self, partition: &Arc<Partition>) {
+    pub(crate) fn start(&self, partition: &Arc<Partition>, topic: &TopicSettings) {
         match partition.topic().as_str() {
             OFFSETS_TOPIC => {
-                let config = group_config(&self.broker.settings());
+                let mut config = group_config(&self.broker.settings());
+                config.restored_at = topic.restored_at;
                 let empty_shard = move || GroupShard::new(config.clone());
                 self.groups.start(partition, None, empty_shard, |_, _| {});
             }

@@ -75,4 +75,5 @@ pub use peers::is_node_at;
 pub use placement::LeaderPlacement;
 pub use running::{MetadataUpdate, RunningBroker, StartError, start};
 pub use scrubber::DamageFigures;
+pub use settings::replica_log_options;
 pub use view::View;

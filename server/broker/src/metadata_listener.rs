@@ -275,7 +275,7 @@ impl<'a> Update<'a> {
         let before = running.assign(state, broker.clock().monotonic());
         let has_left = before.in_sync.contains(&broker.id()) && !running.is_in_sync();
         if leads {
-            components.coordinators.start(running);
+            components.coordinators.start(running, &assigned.settings);
         }
         if (before.leader, before.leader_epoch) != (partition.leader, partition.leader_epoch)
             || self.restarts_fetchers

@@ -5,6 +5,7 @@ use std::time::Duration;
 use config::{AckDurability, BrokerSettings, CompressionType, ProduceValidation, TopicSettings};
 use coordinator::group::GroupConfig;
 use coordinator::transaction::TransactionConfig;
+use metadata::image::TopicImage;
 use model::record_batch::{self, Compression, DecompressionLimit};
 use model::{PartitionIndex, TopicId};
 use storage::compaction::CompactionOptions;
@@ -20,6 +21,7 @@ pub(crate) fn group_config(settings: &BrokerSettings) -> GroupConfig {
         offset_metadata_units_max: groups.offset_metadata_bytes_max,
         offsets_retention: groups.offset_retention,
         offsets_retention_check_interval: groups.offset_retention_check_interval,
+        restored_at: None,
         consumer_size_max: consumers.size_max,
         share_size_max: shares.size_max,
         modern_session_timeout_max: consumers.session_timeout_max.max(shares.session_timeout_max),
@@ -38,6 +40,25 @@ pub(crate) fn transaction_config(settings: &BrokerSettings) -> TransactionConfig
     }
 }
 
+/// The options with which a broker opens the log of one of the topic's partitions.
+#[must_use]
+pub fn replica_log_options(
+    topic: &TopicImage,
+    index: PartitionIndex,
+    settings: &TopicSettings,
+    broker: &BrokerSettings,
+) -> LogOptions {
+    LogOptions {
+        is_replicated: topic
+            .partitions
+            .get(&index)
+            .is_some_and(|partition| partition.replicas.len() > 1),
+        // No processor reads the internal topics.
+        keeps_arrival_times: !topic.name.as_str().starts_with("__"),
+        ..log_options(settings, broker, jitter(topic.id, index))
+    }
+}
+
 /// `jitter`, in `0.0..1.0`, is the fraction of `segment.jitter.ms` by which the partition rolls early. It keeps
 /// partitions that were created together from rolling at the same time.
 pub(crate) fn log_options(topic: &TopicSettings, broker: &BrokerSettings, jitter: f64) -> LogOptions {
@@ -48,6 +69,7 @@ pub(crate) fn log_options(topic: &TopicSettings, broker: &BrokerSettings, jitter
         index_size_bytes_max: topic.segment_index_bytes,
         index_interval_bytes: topic.index_interval_bytes,
         retention_ms: topic.retention.map(millis),
+        restored_at: topic.restored_at,
         retention_bytes: topic.retention_bytes,
         delete: topic.cleanup_policy.delete,
         compact: topic.cleanup_policy.compact,

@@ -47,7 +47,7 @@ pub use names::{Notice, hint};
 pub use protection::{AUTHORIZER, AUTHORIZER_KEYS, STANDARD_AUTHORIZER, asks_for_security, is_security_key};
 pub use server_properties::{DEFAULT_LOG_DIRECTORY, Loaded, ServerProperties, Setting, decode_text};
 pub use topic_settings::{
-    AckDurability, CleanupPolicy, CompressionType, ProduceValidation, REMOTE_STORAGE_KEY, SchemaValidation,
-    SubjectNameStrategy, ThrottledReplicas, TimestampType, TopicSettings,
+    AckDurability, CleanupPolicy, CompressionType, ProduceValidation, REMOTE_STORAGE_KEY, RESTORED_AT_KEY,
+    RESTORED_AT_PENDING, SchemaValidation, SubjectNameStrategy, ThrottledReplicas, TimestampType, TopicSettings,
 };
 pub use value::Value;

@@ -5,12 +5,15 @@ use crate::error::ConfigError;
 use crate::keys::{Scope, all, lookup};
 use crate::layers::{BrokerValues, Configs};
 use crate::value::Value;
-use model::{BrokerId, PartitionIndex};
+use model::{BrokerId, PartitionIndex, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub const REMOTE_STORAGE_KEY: &str = "remote.storage.enable";
+pub const RESTORED_AT_KEY: &str = "millstream.restored.at.ms";
+/// The value of [`RESTORED_AT_KEY`] until a controller replaces it with its time. It is later than any record.
+pub const RESTORED_AT_PENDING: &str = "9223372036854775807";
 
 /// `delete` removes segments by age and size. `compact` keeps the latest record of each key. Both or neither may be
 /// set.
@@ -91,6 +94,8 @@ pub struct TopicSettings {
     pub index_interval_bytes: u32,
     pub preallocate: bool,
     pub retention: Option<Duration>,
+    /// No record counts as older for `retention`.
+    pub restored_at: Option<Timestamp>,
     pub retention_bytes: Option<u64>,
     pub file_delete_delay: Duration,
     pub cleanup_policy: CleanupPolicy,
@@ -165,6 +170,16 @@ impl TopicSettings {
         Self::read(configs, &Configs::new())
     }
 
+    /// Until when a restore keeps retention by time from deleting anything.
+    #[must_use]
+    pub fn retention_suspended_until(&self) -> Option<Timestamp> {
+        let retention = self.retention.filter(|_| self.cleanup_policy.delete)?;
+        let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
+        Some(Timestamp::from_millis(
+            self.restored_at?.millis().saturating_add(retention_ms),
+        ))
+    }
+
     pub(crate) fn read(overrides: &Configs, defaults: &Configs) -> TopicSettings {
         let values = TopicValues { overrides, defaults };
         TopicSettings {
@@ -177,6 +192,7 @@ impl TopicSettings {
             index_interval_bytes: values.u32("index.interval.bytes"),
             preallocate: values.boolean("preallocate"),
             retention: values.limit("retention.ms").map(Duration::from_millis),
+            restored_at: Timestamp::from_wire(values.number(RESTORED_AT_KEY)),
             retention_bytes: values.limit("retention.bytes"),
             file_delete_delay: values.duration("file.delete.delay.ms"),
             cleanup_policy: values.cleanup_policy(),

@@ -1,6 +1,7 @@
 //! The configuration of a log, with Kafka's topic defaults. Every setting can change while the log is open.
 
 use crate::compaction::CompactionOptions;
+use model::Timestamp;
 use model::record_batch::{Compression, DecompressionLimit, TimestampType};
 
 /// The compression policy for produced batches.
@@ -43,6 +44,8 @@ pub struct LogOptions {
     pub index_interval_bytes: u32,
     /// `retention.ms`; `None` is -1, for ever.
     pub retention_ms: Option<i64>,
+    /// `millstream.restored.at.ms`; no record counts as older for `retention_ms`.
+    pub restored_at: Option<Timestamp>,
     /// `retention.bytes`; `None` is -1, without limit.
     pub retention_bytes: Option<u64>,
     /// `cleanup.policy` has "delete".
@@ -92,6 +95,7 @@ impl Default for LogOptions {
             index_size_bytes_max: 10 << 20,
             index_interval_bytes: 4096,
             retention_ms: Some(7 * DAY_MS),
+            restored_at: None,
             retention_bytes: None,
             delete: true,
             compact: false,

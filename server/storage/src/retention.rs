@@ -4,6 +4,7 @@
 //! The caller unlinks them later, so that readers can finish.
 //!
 //! The age of a segment is that of its newest record. If no record has a timestamp, the file's modification time counts.
+//! No segment is older than the restore of its log.
 //!
 //! A timestamp beyond the topic's limit for future timestamps is ignored, because it may come from another setting or
 //! program. Such a segment is deleted when the next segment expires.
@@ -126,6 +127,11 @@ impl<D: Disk> PartitionLog<D> {
         let Some(retention_ms) = self.options().retention_ms else {
             return Ok(Expired::default());
         };
+        let restored_at = self.options().restored_at;
+        if restored_at.is_some_and(|time| now.millis().saturating_sub(time.millis()) <= retention_ms) {
+            return Ok(Expired::default());
+        }
+
         let mut expired = Expired::default();
         for (index, segment) in self.segments().iter().enumerate() {
             let largest = match self.largest_timestamp(segment)? {

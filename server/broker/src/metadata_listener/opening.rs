@@ -13,7 +13,7 @@ use tracing::{error, warn};
 use crate::components::Components;
 use crate::node::Broker;
 use crate::partitions::{LogDirectoriesError, LogDisk, Partition, Placement};
-use crate::settings::{jitter, log_options};
+use crate::settings::replica_log_options;
 
 /// The maximum number of recovery threads per directory, regardless of the configuration.
 const RECOVERY_THREADS_MAX: usize = 64;
@@ -34,12 +34,7 @@ impl Assigned<'_> {
     }
 
     pub(super) fn log_options(&self, broker: &Broker) -> LogOptions {
-        LogOptions {
-            is_replicated: self.partition.replicas.len() > 1,
-            // No processor reads the internal topics.
-            keeps_arrival_times: !self.topic.name.as_str().starts_with("__"),
-            ..log_options(&self.settings, &broker.settings(), jitter(self.topic.id, self.index))
-        }
+        replica_log_options(self.topic, self.index, &self.settings, &broker.settings())
     }
 }
 

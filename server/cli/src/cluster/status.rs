@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use anyhow::Context;
 use api::cluster::{BrokerStatus, ClusterFault, ClusterHealth, ClusterStatus, NodeStatus, QuorumStatus};
 use client::admin::{ClusterState, QuorumAccess};
-use model::FaultCode;
+use config::{RESTORED_AT_KEY, TopicSettings};
+use model::{FaultCode, rfc3339};
 use monitor::cluster_documents::cluster_status;
 use serde_json::json;
 
@@ -63,6 +64,7 @@ pub(super) async fn health(session: &Session, output: OutputArgs) -> anyhow::Res
     })?;
     if !output.is_json() {
         tell_notes(&state, &nodes);
+        tell_of_suspended_retention(session, &state).await;
     }
     anyhow::ensure!(
         health.healthy,
@@ -142,6 +144,29 @@ fn tell_notes(state: &ClusterState, nodes: &[NodeStatus]) {
                 "note: broker {id} has no replicas; `millstream cluster balance` gives it its share"
             ));
         }
+    }
+}
+
+/// A user who may not read the settings of topics gets no note.
+async fn tell_of_suspended_retention(Session { client, context }: &Session, state: &ClusterState) {
+    let names = state.partitions.keys().map(|name| name.topic.clone());
+    let mut topics = Vec::from_iter(names.filter(|topic| !topic.as_str().starts_with("__")));
+    topics.dedup();
+
+    let keys = [RESTORED_AT_KEY, "retention.ms", "cleanup.policy"];
+    let described = client.topic_values(context, &topics, &keys).await.unwrap_or_default();
+    let ends = described
+        .values()
+        .filter_map(|values| TopicSettings::of_described(values).retention_suspended_until());
+    let ends = Vec::from_iter(ends.filter(|end| *end > client::clock::now()));
+
+    if let Some(last) = ends.iter().max() {
+        tell(&format!(
+            "note: a restore has suspended retention by time for {}, until {} at the latest; `millstream config unset --topic TOPIC \
+             {RESTORED_AT_KEY}` ends that",
+            counted(ends.len(), "topic"),
+            rfc3339::utc(last.millis())
+        ));
     }
 }
 

@@ -6,6 +6,7 @@
 use crate::balance::{BALANCE_MODE_KEY, FOUNDING_BALANCE_MODE_KEY};
 use crate::check::Check;
 use crate::definition::{KeyDefinition, boolean, int, list, long, password, same, string};
+use crate::topic_settings::RESTORED_AT_KEY;
 
 const BALANCE_MODES: &[&str] = &["off", "heal", "even"];
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
@@ -221,6 +222,9 @@ pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
         .internal()
         .synonyms(&[same("millstream.produce.validation")])
         .doc("How produced batches are validated: header and checksum only (batch), or every record (records)."),
+    long(RESTORED_AT_KEY).at_least(0).in_effect().internal().doc(
+        "When the topic was restored, in milliseconds since 1970. retention.ms counts from then for older records. A restore sets it.",
+    ),
     boolean("confluent.key.schema.validation")
         .default("false")
         .in_effect()

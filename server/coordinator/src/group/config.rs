@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use model::Timestamp;
+
 /// The settings of the group coordinator; each names the key of Kafka that it comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
@@ -19,6 +21,8 @@ pub struct GroupConfig {
     pub offsets_retention: Duration,
     /// `offsets.retention.check.interval.ms`
     pub offsets_retention_check_interval: Duration,
+    /// `millstream.restored.at.ms` of the offsets topic
+    pub restored_at: Option<Timestamp>,
     /// `group.consumer.max.size`
     pub consumer_size_max: usize,
     /// `group.share.max.size`
@@ -42,6 +46,7 @@ impl Default for GroupConfig {
             offset_metadata_units_max: 4096,
             offsets_retention: Duration::from_secs(7 * 24 * 60 * 60),
             offsets_retention_check_interval: Duration::from_secs(10 * 60),
+            restored_at: None,
             consumer_size_max: i32::MAX as usize,
             share_size_max: 200,
             modern_session_timeout_max: Duration::from_secs(60),

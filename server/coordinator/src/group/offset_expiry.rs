@@ -6,7 +6,7 @@
 //! - For a group that never had members, at the commit.
 //! - For a group of the consumer protocol, at the later of the commit and the time when the last member left.
 //!
-//! Other groups with members keep all offsets. A share group never expires.
+//! Other groups with members keep all offsets. A share group never expires. No retention period starts before a restore.
 
 use std::collections::BTreeSet;
 
@@ -117,6 +117,10 @@ impl GroupShard {
             Expiry::FromStateChange(since) => since,
             Expiry::FromCommitOrLater(since) => since.max(offset.commit_timestamp),
         };
+        let since = self
+            .config
+            .restored_at
+            .map_or(since, |restored_at| since.max(restored_at));
         plus(since, self.config.offsets_retention) <= now
     }
 

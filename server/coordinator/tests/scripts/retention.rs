@@ -1,10 +1,11 @@
 //! Tests of offset and group expiry.
 
-use model::ErrorCode;
+use coordinator::group::GroupConfig;
+use model::{ErrorCode, Timestamp};
 use protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 
-use crate::world::{World, join, member_commit, simple_commit};
+use crate::world::{EPOCH, World, join, member_commit, simple_commit};
 
 const DAY: u64 = 24 * 60 * 60 * 1_000;
 const CHECK: u64 = 10 * 60 * 1_000;
@@ -123,4 +124,18 @@ fn a_group_that_an_id_was_given_out_for_stays_until_that_is_used_or_over() {
     let token = world.send(9, join("g", &id));
     world.pass(3_000);
     assert_eq!(world.joined(token).generation_id, 1);
+}
+
+#[test]
+fn restored_offsets_get_a_whole_retention_period() {
+    let mut world = World::with(GroupConfig {
+        restored_at: Some(Timestamp::from_millis(EPOCH + (30 * DAY).cast_signed())),
+        ..GroupConfig::default()
+    });
+    world.commit(9, simple_commit("g", 0, 1));
+
+    world.pass(37 * DAY - CHECK);
+    assert_eq!(world.offset("g", 0), 1);
+    world.pass(CHECK);
+    assert_eq!(world.offset("g", 0), -1);
 }

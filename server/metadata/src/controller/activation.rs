@@ -1,7 +1,8 @@
 //! The first records of a newly active controller. They bootstrap an empty cluster and abort any open metadata
 //! transaction.
 
-use config::FOUNDING_BALANCE_MODE_KEY;
+use config::{FOUNDING_BALANCE_MODE_KEY, RESTORED_AT_KEY, RESTORED_AT_PENDING};
+use model::Timestamp;
 use protocol::internal_records::metadata::{
     AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord,
 };
@@ -51,6 +52,21 @@ impl Controller {
             records.extend(self.repair_internal_topics());
         }
         Outcome { records, response: () }
+    }
+
+    /// Gives the topics of a restored cluster the time of its first start. Its voters are restored at different times, and must
+    /// begin with the same metadata.
+    #[must_use]
+    pub fn date_restored_topics(&self, now: Timestamp) -> Vec<MetadataRecord> {
+        let configs = self.image().configs.iter();
+        let pending = configs.filter(|(_, values)| {
+            values
+                .get(RESTORED_AT_KEY)
+                .is_some_and(|value| **value == *RESTORED_AT_PENDING)
+        });
+        let dated =
+            pending.map(|(topic, _)| topic.record(RESTORED_AT_KEY.into(), Some(now.millis().to_string().into())));
+        dated.collect()
     }
 
     fn bootstrap_transaction(&self, bootstrap: &[MetadataRecord]) -> Vec<MetadataRecord> {

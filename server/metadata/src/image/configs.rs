@@ -71,7 +71,8 @@ impl ConfigResource {
     }
 
     /// The record that sets a key of this resource, or deletes it.
-    pub(crate) fn record(&self, name: Text, value: Option<Text>) -> MetadataRecord {
+    #[must_use]
+    pub fn record(&self, name: Text, value: Option<Text>) -> MetadataRecord {
         MetadataRecord::from(ConfigRecord {
             resource_type: self.kind.wire(),
             resource_name: self.name.clone(),

@@ -84,6 +84,10 @@ impl Active {
         if active.append(first, now).is_err() || active.controller.image().features.metadata_version().is_none() {
             return Err(NodeError::NoMetadataVersion);
         }
+        let dated = active.controller.date_restored_topics(now.wall);
+        if let Err(refusal) = active.append(dated, now) {
+            tracing::warn!(%refusal, "cannot record the time of the restore, so retention stays suspended");
+        }
         // Older metadata versions do not support controller registration.
         if !options.is_registered(active.controller.image())
             && let Ok(outcome) = active.controller.register_controller(&options.registration())

@@ -826,3 +826,20 @@ fn a_segment_that_grows_takes_room_ahead_and_gives_it_back_when_it_is_left() {
     assert!(ahead(12) < 100_000, "{}", ahead(12));
     assert_eq!(values(&log, 0).len(), 24);
 }
+
+#[test]
+fn restored_records_get_a_whole_retention_period() {
+    let (_, mut log) = sim_log(LogOptions {
+        retention_ms: Some(1000),
+        restored_at: Some(at(50_000)),
+        ..LogOptions::default()
+    });
+    for time in [at(0), at(50_500)] {
+        log.append(&batch_with(BatchOptions::default(), &["v"], time), CLIENT, time)
+            .unwrap();
+        log.roll(time).unwrap();
+    }
+
+    let mut removed_at = |time| log.enforce_retention(at(time), Offset::new(2)).unwrap().segments;
+    assert_eq!([51_000, 51_001, 51_501].map(&mut removed_at), [0, 1, 1]);
+}
