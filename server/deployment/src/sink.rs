@@ -23,6 +23,9 @@ pub struct Sink {
     /// By partition: the offset that an operator has last told the sink to give up on.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub skipped: Offsets,
+    /// The id of the latest restore of the cluster, if the sink is older.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub restore_id: Option<String>,
 }
 
 /// Where the records go.
@@ -106,6 +109,36 @@ pub struct SinkCommit {
     pub in_database: Option<DatabasePosition>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<FilePlan>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<SinkRestore>,
+}
+
+/// The latest restore that a task has gone through. The original cluster may have delivered other records under the offsets after the
+/// backup point. Its files and its position in a database must therefore not count for this task.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SinkRestore {
+    pub id: String,
+    /// The task's first leader epoch after it. The name of a file has no lower one.
+    pub epoch: i32,
+    /// Whether [`SinkCommit::started_ms`] still names the original's row in `millstream_offsets`.
+    pub shares_row: bool,
+}
+
+impl SinkCommit {
+    /// Does nothing unless the restore is new to the task, whose leader epoch is `epoch`.
+    pub fn note_restore(&mut self, sink: &Sink, epoch: i32) {
+        let known = self.restore.as_ref().map(|restore| &restore.id);
+        let Some(id) = sink.restore_id.as_ref().filter(|id| Some(*id) != known) else {
+            return;
+        };
+
+        self.file = None;
+        self.restore = Some(SinkRestore {
+            id: id.clone(),
+            epoch,
+            shares_row: matches!(sink.target, Target::Postgres(_)),
+        });
+    }
 }
 
 /// The offset that a task has last seen in the table `millstream_offsets`. A database that has a lower one has lost rows.

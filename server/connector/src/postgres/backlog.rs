@@ -164,6 +164,33 @@ impl Backlog {
         Ok(())
     }
 
+    /// Whether the task's row is still that of the cluster which this one was restored from. Nothing may be written with it.
+    #[must_use]
+    pub fn shares_row(&self) -> bool {
+        self.commit.restore.as_ref().is_some_and(|restore| restore.shares_row)
+    }
+
+    /// Leaves the shared row, which has `stored`, for a new one. The caller commits that before the next transaction.
+    ///
+    /// A row that is ahead has counted records that this cluster lacks, and new records get their offsets. So the task stays where it
+    /// is, and may repeat rows. A row that is behind has lost rows, as always.
+    ///
+    /// # Errors
+    /// As [`Backlog::follow`].
+    pub fn leave_row(&mut self, stored: Option<StoredPosition>, now_ms: i64) -> Result<(), MissingPosition> {
+        if stored.map(|stored| stored.next) < self.expected() {
+            self.follow(stored)?;
+        }
+
+        let commit = &mut self.commit;
+        commit.in_database = None;
+        commit.started_ms = Some(now_ms.max(commit.started_ms.unwrap_or_default().saturating_add(1)));
+        if let Some(restore) = &mut commit.restore {
+            restore.shares_row = false;
+        }
+        Ok(())
+    }
+
     fn remember(&mut self, stored: StoredPosition) {
         self.commit.in_database = Some(DatabasePosition {
             connection: self.sink.connection.clone(),

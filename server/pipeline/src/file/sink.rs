@@ -105,6 +105,7 @@ impl Sink {
             sink: Some(sink::Sink {
                 target: self.target.clone(),
                 skipped: BTreeMap::new(),
+                restore_id: None,
             }),
         }
     }

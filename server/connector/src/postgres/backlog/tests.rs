@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use deployment::sink::{Sink, Target};
 use proptest::prelude::*;
 
 use super::*;
@@ -112,4 +113,37 @@ fn a_missing_position_stops_the_task_unless_the_sink_has_another_table() {
     assert_eq!(Backlog::new(&sink("other"), backlog.commit.clone()).expected(), None);
     assert_eq!(backlog.expected(), Some(1));
     assert_eq!(backlog.follow(None), Err(MissingPosition));
+}
+
+#[test]
+fn after_a_restore_the_originals_row_can_move_the_task_back_but_not_forward() {
+    let mut original = Backlog::new(&sink("t"), SinkCommit::default());
+    original.admit((0..5).map(|offset| (offset, Some(0))), (5, Some(0)));
+    original.note_written();
+    let stored_sink = Sink {
+        target: Target::Postgres(sink("t")),
+        skipped: Default::default(),
+        restore_id: Some("restore".to_owned()),
+    };
+    let restored = |mut commit: SinkCommit| {
+        commit.note_restore(&stored_sink, 1001);
+        Backlog::new(&sink("t"), commit)
+    };
+
+    for (next, position) in [(9, 5), (5, 5), (2, 2)] {
+        let mut task = restored(original.commit.clone());
+        assert!(task.shares_row());
+        let stored = StoredPosition {
+            next,
+            leader_epoch: Some(0),
+            records: next,
+        };
+        task.leave_row(Some(stored), 77).unwrap();
+
+        let task = restored(task.commit);
+        assert!(!task.shares_row());
+        assert_eq!(task.fetch_position().0, position);
+        assert_eq!((task.expected(), task.commit.started_ms), (None, Some(77)));
+    }
+    assert_eq!(restored(original.commit).leave_row(None, 77), Err(MissingPosition));
 }

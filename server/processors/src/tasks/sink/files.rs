@@ -127,9 +127,14 @@ impl FileWriter<'_> {
             epoch,
         );
         step.rejected = rejected;
+        let restore_epoch = step
+            .commit
+            .restore
+            .as_ref()
+            .and_then(|restore| LeaderEpoch::from_wire(restore.epoch));
         step.commit.file = first.map(|first| {
             let arrival = arrivals.time_of(first.stored.offset);
-            open_plan(&first.stored, first.epoch, arrival, seen_end, now())
+            open_plan(&first.stored, first.epoch.max(restore_epoch), arrival, seen_end, now())
         });
         Ok(step)
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::BackOff;
-use client::clock::monotonic;
+use client::clock::{monotonic, now};
 use connector::postgres::{Backlog, Blame, MissingPosition, OFFSETS_TABLE, Statement, StoredPosition, Table};
 use deployment::sink::PostgresSink;
 use memory::{Charge, Purpose};
@@ -190,6 +190,7 @@ impl<'a> Delivery<'a> {
                 self.note_misfits(&misfits, start.elapsed());
                 self.reject(misfits).await?;
             }
+            Outcome::Elsewhere(stored) if self.backlog.shares_row() => self.leave_row(stored).await?,
             Outcome::Elsewhere(stored) => self.follow(stored)?,
         }
         self.is_confirmed = true;
@@ -216,7 +217,7 @@ impl<'a> Delivery<'a> {
         session.begin().await?;
         let tables = Arc::new(session.tables(self.sink).await?);
         let stored = session.lock_position(&tables, &self.row).await?;
-        if stored.map(|stored| stored.next) != self.backlog.expected() {
+        if self.backlog.shares_row() || stored.map(|stored| stored.next) != self.backlog.expected() {
             return Ok(Ok(Outcome::Elsewhere(stored)));
         }
 
@@ -303,12 +304,21 @@ impl<'a> Delivery<'a> {
             warn!(sink = %name, partition = %input.partition, offset = stored.next, expected, "database has lost rows; writing them again");
         }
 
-        self.backlog.follow(stored).map_err(|MissingPosition| {
-            Halt::Stop(format!(
-                "table {OFFSETS_TABLE} has lost the row of this task, so it is unknown which records the database has; {}",
-                self.subject.way_to_start_over()
-            ))
-        })
+        self.backlog.follow(stored).map_err(|MissingPosition| self.lost_row())
+    }
+
+    async fn leave_row(&mut self, stored: Option<StoredPosition>) -> Result<(), Halt> {
+        let left = self.backlog.leave_row(stored, now().millis());
+        left.map_err(|MissingPosition| self.lost_row())?;
+        self.row.started_ms = self.backlog.commit.started_ms.unwrap_or_default();
+        self.commit(Vec::new()).await
+    }
+
+    fn lost_row(&self) -> Halt {
+        Halt::Stop(format!(
+            "table {OFFSETS_TABLE} has lost the row of this task, so it is unknown which records the database has; {}",
+            self.subject.way_to_start_over()
+        ))
     }
 
     async fn commit(&mut self, rejected: Vec<(Record, String)>) -> Result<(), Halt> {

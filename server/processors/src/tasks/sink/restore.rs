@@ -46,6 +46,7 @@ impl SinkTask {
             Some(commit) => commit,
             None => subject.first_commit().await?,
         };
+        self.committed.note_restore(&subject.sink, self.epoch.get());
         self.show_commit();
         subject.check_input(&self.committed).await?;
 
