@@ -13,7 +13,7 @@
 //!
 //! `node/active` holds all uncommitted state, and is dropped when the node loses the lead. `operations` has one row for each
 //! controller API. The driver has its own thread, so clients and the quorum do not delay each other. `recovery` repairs a stopped
-//! node.
+//! node, and [`restore`] founds a quorum on the metadata of a backup.
 
 mod broker_watch;
 mod channel;
@@ -33,6 +33,7 @@ mod operations;
 mod options;
 mod recovery;
 mod registration;
+pub mod restore;
 mod snapshot_file;
 mod waiting;
 

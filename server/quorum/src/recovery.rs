@@ -13,9 +13,9 @@ use crate::metadata_log::{MetadataLog, MetadataLogError, MetadataLogOptions, met
 use crate::node::NodeError;
 
 /// The epochs of the quorum and of each partition that a recovery skips.
-const EPOCHS_SKIPPED: i32 = 1000;
+pub(crate) const EPOCHS_SKIPPED: i32 = 1000;
 /// The producer ids that a recovery skips: a million of the blocks that brokers get.
-const PRODUCER_IDS_SKIPPED: i64 = 1_000_000_000;
+pub(crate) const PRODUCER_IDS_SKIPPED: i64 = 1_000_000_000;
 const BATCH_RECORDS_MAX: usize = 1000;
 /// Only the latest corrupt log is kept.
 const CORRUPT_EXTENSION: &str = "corrupt";

@@ -11,6 +11,7 @@ use super::*;
 
 mod identities;
 mod relocation;
+mod restore;
 
 const STEP_MS: u64 = 10;
 
