@@ -5,7 +5,7 @@
 //! |── piece ─┼──|──── piece ────|─ piece ─|
 //! base          end = base                end
 //! ```
-//! Pieces are in offset order and never overlap. The first can begin before the log start offset.
+//! Pieces are in offset order and never overlap, and no batch crosses their bounds. The first can begin before the log start offset.
 
 use std::fmt;
 use std::ops::Range;

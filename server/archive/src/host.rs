@@ -73,8 +73,20 @@ pub(crate) async fn get(host: &impl Host, name: &str) -> Result<Option<Object>, 
     retrying(host, || host.get(name)).await
 }
 
-/// Writes an object whose name nobody else uses. If it exists, an earlier try has lost its answer.
+/// Writes an object whose name nobody else uses.
 pub(crate) async fn create(host: &impl Host, name: &str, content: Bytes) -> Result<(), StoreError> {
-    let put = || host.put(name, content.clone(), Condition::Absent);
-    retrying(host, put).await.map(drop)
+    retrying(host, || create_once(host, name, &content)).await
+}
+
+pub(crate) async fn create_once(host: &impl Host, name: &str, content: &Bytes) -> Result<(), StoreError> {
+    if host.put(name, content.clone(), Condition::Absent).await?.is_some() {
+        return Ok(());
+    }
+
+    // An earlier try may have lost its answer. But S3 also refuses a write while another one is under way, which can still fail.
+    match host.get(name).await? {
+        Some(found) if found.content == *content => Ok(()),
+        Some(_) => Err(StoreError(format!("the object {name} exists with other content"))),
+        None => Err(StoreError(format!("the store refuses to create the object {name}"))),
+    }
 }

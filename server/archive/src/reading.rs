@@ -122,9 +122,7 @@ pub async fn restore_log<D: Disk>(
     for (index, piece) in archived.pieces.iter().enumerate() {
         let (records, arrivals) = restore_piece(store, archived.key(), piece).await?;
         if index == 0 {
-            // DeleteRecords can put a log start offset inside a batch.
-            let first = BatchHeader::parse(&records).map_err(AppendError::from)?;
-            log.restart_at(first.first_offset().min(piece.base), now, |_| Ok(()))?;
+            log.restart_at(piece.base, now, |_| Ok(()))?;
         }
 
         let bytes_max = APPEND_BYTES_MAX.min(log.options().segment_size_bytes as usize);

@@ -9,7 +9,8 @@ pub trait Store: Sync {
     /// `None` if there is no such object.
     fn get(&self, name: &str) -> impl Future<Output = Result<Option<Object>, StoreError>> + Send;
 
-    /// Returns the version of the new object, or `None` if the condition does not hold.
+    /// Returns the version of the new object, or `None` if the condition does not hold. A store may also return `None` while another
+    /// write of that name is under way.
     fn put(
         &self,
         name: &str,

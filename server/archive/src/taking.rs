@@ -18,7 +18,7 @@ use model::{BrokerId, LeaderEpoch, Offset, TopicName};
 
 use crate::archived_log::{ArchivedLog, PartitionKey, PieceId};
 use crate::document;
-use crate::host::{Host, TRIES_MAX, create, is_overdue, retrying};
+use crate::host::{Host, TRIES_MAX, create_once, is_overdue, retrying};
 use crate::manifest;
 use crate::messages::{Ask, Led, Reply, Report};
 use crate::point::{COMPLETE, Gap, Part, Point, PointId, write_object, write_part};
@@ -264,13 +264,17 @@ fn gaps(partitions: &BTreeMap<PartitionKey, Leadership>, problems: &Problems) ->
 }
 
 async fn complete(host: &impl Host, point: &Point) -> Result<(), PointError> {
-    if is_overdue(host, point.id.time) {
-        return Err(PointError::Overdue);
-    }
     let name = point.id.name_of(COMPLETE);
-    let created = create(host, &name, document::encode(point)).await;
+    let content = document::encode(point);
+    let create_in_time = || async {
+        if is_overdue(host, point.id.time) {
+            return Ok(());
+        }
+        create_once(host, &name, &content).await
+    };
+    let created = retrying(host, create_in_time).await;
 
-    // This process may have stood still since the check, for so long that a sweep has deleted the point's other objects.
+    // This process may have stood still since the last check, for so long that a sweep has deleted the point's other objects.
     if is_overdue(host, point.id.time) {
         retrying(host, || host.delete(&name)).await?;
         return Err(PointError::Overdue);

@@ -181,6 +181,7 @@ impl<H: Host, D: Disk> Upload<'_, H, D> {
         let _permit = host.reserve(bytes_max).await;
 
         let (mut records, mut arrivals) = (Vec::with_capacity(bytes_max), Arrivals::default());
+        let mut base = offsets.start;
         let mut end = offsets.start;
         while end < offsets.end {
             let room = bytes_max.saturating_sub(records.len());
@@ -188,6 +189,8 @@ impl<H: Host, D: Disk> Upload<'_, H, D> {
             if read.bytes.len() > room && !records.is_empty() {
                 break;
             }
+            // A log can start inside a batch. A later leader's can start earlier, and it can fill a hole only with whole batches.
+            base = base.min(read.first_offset);
             records.extend_from_slice(&read.bytes);
             arrivals.extend(log.arrivals(end..read.next_offset).as_slice().iter().copied());
             end = read.next_offset;
@@ -195,7 +198,7 @@ impl<H: Host, D: Disk> Upload<'_, H, D> {
 
         let arrivals = arrivals.to_wire();
         let piece = Piece {
-            base: offsets.start,
+            base,
             end,
             epoch: log.epoch_of(Offset::new(end.get() - 1)),
             id: PieceId(host.random()),
