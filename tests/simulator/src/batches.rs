@@ -11,7 +11,7 @@ use storage::{LogReader, PartitionLog, Read, ReadError, ReadRequest, SimDisk, Wa
 /// The header of a batch's first record that has the checkers' number of its transaction.
 pub(crate) const TRANSACTION_HEADER: &str = "t";
 
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Record {
     pub(crate) offset: Offset,
     pub(crate) key: Option<Vec<u8>>,

@@ -1,5 +1,6 @@
 //! Drives real replicas, fetch sessions and coordinators as the broker's tasks do in the server.
 
+mod archiving;
 mod clients;
 mod coordinating;
 mod fetching;
@@ -13,8 +14,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::Image;
 use metadata::image::PartitionImage;
+use metadata::{Entropy, Image};
 use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
 use protocol::{Request, Response};
 use replication::alter_partition::Proposals;
@@ -72,6 +73,9 @@ pub(crate) struct BrokerHalf {
     /// No repair starts before this time.
     repairs_from: Monotonic,
     pub(crate) has_cleaner: bool,
+    /// The controller does not fence the broker before this time, unless its process ends.
+    lease_until: Monotonic,
+    archiver: Option<archiving::Archiver>,
 }
 
 impl BrokerHalf {
@@ -80,7 +84,9 @@ impl BrokerHalf {
         scenario: Scenario,
         incarnation: Uuid,
         disk: SimDisk,
+        world: &mut World,
     ) -> anyhow::Result<Self> {
+        let archiver = |options| archiving::Archiver::new(process, options, world.random.next_u64());
         Ok(BrokerHalf {
             process,
             scenario,
@@ -100,6 +106,8 @@ impl BrokerHalf {
             ready_at: Monotonic::default(),
             repairs_from: Monotonic::default(),
             has_cleaner: true,
+            lease_until: Monotonic::default(),
+            archiver: scenario.backups.map(archiver),
         })
     }
 
@@ -124,6 +132,7 @@ impl BrokerHalf {
                 }
                 self.keep_session(around);
                 self.keep_logs(around)?;
+                self.keep_archive(around)?;
             }
             BrokerInput::Client => self.act_as_client(around)?,
             BrokerInput::Wake => {}
@@ -150,6 +159,7 @@ impl BrokerHalf {
         match call {
             // The broker acts on what the metadata log shows.
             BrokerCall::Lifecycle => {}
+            BrokerCall::Heartbeat(sent) => self.on_heartbeat_answered(sent, response),
             BrokerCall::AlterPartition => self.on_proposals_answered(response),
             BrokerCall::Fetch(leader) => self.on_fetched(leader, response, around)?,
         }
@@ -191,19 +201,20 @@ impl BrokerHalf {
         for (index, partition) in &topic.partitions {
             let key = (topic.id, *index);
             if partition.replicas.contains(&self.process.node) {
-                self.assign(key, partition, &mut around.world)?;
+                self.assign(key, partition, around)?;
             } else if self.hosted.remove(&key).is_some() {
                 self.follow(key, None, &mut around.world);
                 around.readers.remove(&(*index, self.process.node));
                 self.directory.forget(&[name_of(*index)])?;
                 self.directory
-                    .delete_partition(&name_of(*index), metadata::Entropy::uuid(&mut around.world.random))?;
+                    .delete_partition(&name_of(*index), around.world.random.uuid())?;
             }
         }
         Ok(())
     }
 
-    fn assign(&mut self, key: PartitionKey, partition: &PartitionImage, world: &mut World) -> Step {
+    fn assign(&mut self, key: PartitionKey, partition: &PartitionImage, around: &mut Surroundings) -> Step {
+        let world = &mut around.world;
         if !self.hosted.contains_key(&key) && partition.needs_open_log(self.process.node, &self.image.cluster) {
             let name = name_of(key.1);
             let path = self.directory.create_partition(&name, key.0)?;
@@ -241,6 +252,10 @@ impl BrokerHalf {
             ));
             let is_new_epoch = (before.leader, before.leader_epoch) != (state.leader, state.leader_epoch);
             replica.on_state(state, world.now, effects);
+            if replica.is_leader() {
+                let (epoch, log_end) = (replica.state().leader_epoch, replica.log().log_end_offset());
+                around.checkers.one_history.on_elected(key.1, epoch, log_end);
+            }
             if is_new_epoch {
                 self.follow(key, partition.leader.filter(|it| *it != self.process.node), world);
             }

@@ -3,6 +3,7 @@
 mod aborted_records;
 mod acknowledged_commits;
 mod acknowledged_metadata;
+mod archive_objects;
 pub(crate) mod balanced_replicas;
 mod committed_prefix;
 mod committed_records;
@@ -20,9 +21,16 @@ mod kept_tombstones;
 pub(crate) mod latest_values;
 pub(crate) mod liveness;
 mod metadata_high_watermark;
+mod named_objects;
+mod one_history;
+mod one_instant;
 mod one_leader;
 mod one_vote;
 mod one_voter_change;
+mod restored_log;
+mod restored_positions;
+mod restored_records;
+mod restored_transactions;
 mod stable_offset;
 pub(crate) mod stopped_broker;
 mod synced_majority;
@@ -32,6 +40,7 @@ mod whole_transactions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use archive::PointId;
 use metadata::{Delta, Image};
 use model::{BrokerId, Monotonic, Offset, PartitionIndex};
 use replication::Replica;
@@ -54,6 +63,12 @@ pub(crate) struct Checkers {
     pub(crate) acknowledged_commits: acknowledged_commits::AcknowledgedCommits,
     pub(crate) transactions: whole_transactions::WholeTransactions,
     pub(crate) results: exact_results::ExactResults,
+    pub(crate) named_objects: named_objects::NamedObjects,
+    pub(crate) one_history: one_history::OneHistory,
+    pub(crate) one_instant: one_instant::OneInstant,
+    pub(crate) restored_transactions: restored_transactions::RestoredTransactions,
+    /// The backup points that have passed all checks.
+    pub(crate) whole_points: BTreeSet<PointId>,
     /// The newest image that any node has seen committed.
     pub(crate) image: Arc<Image>,
     /// The nodes that have applied committed metadata.
@@ -66,6 +81,7 @@ pub(crate) struct Checkers {
     fresh_metadata: fresh_metadata::FreshMetadata,
     high_watermark: metadata_high_watermark::MetadataHighWatermark,
     one_leader: one_leader::OneLeader,
+    restored_records: restored_records::RestoredRecords,
     synced_majority: synced_majority::SyncedMajority,
 }
 
@@ -139,6 +155,8 @@ impl Checkers {
             records.values.apply(record);
             self.results.on_visible(index, record);
         }
+        self.restored_records.on_visible(index, news.visible);
+        self.one_instant.on_committed(index, records.end);
         stable_offset::check(replica, records, self.stable_offsets.entry(index).or_default());
         high_watermark::check(replica, before, records);
         self.electable.check(index, replica, records.end, &self.image);

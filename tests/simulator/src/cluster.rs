@@ -1,5 +1,6 @@
 //! One run: builds the cluster and routes events to its parts.
 
+mod backup_recovery;
 mod balanced_ending;
 mod endings;
 
@@ -10,6 +11,8 @@ use model::BrokerId;
 use raft::SendError;
 
 use crate::admin::{self, Admin};
+use crate::backups::bucket::Bucket;
+use crate::backups::messages::BackupInput;
 use crate::checkers::ended_transactions::EndedTransactions;
 use crate::checkers::{Checkers, liveness};
 use crate::event::{Event, Input, Sender};
@@ -45,6 +48,8 @@ pub(crate) struct Totals {
     pub(crate) taken: u64,
     pub(crate) delivered: u64,
     pub(crate) moves: u64,
+    pub(crate) points: usize,
+    pub(crate) swept: u64,
 }
 
 impl Totals {
@@ -55,15 +60,20 @@ impl Totals {
         self.taken += other.taken;
         self.delivered += other.delivered;
         self.moves += other.moves;
+        self.points += other.points;
+        self.swept += other.swept;
     }
 }
 
 /// Runs one seed and returns the hash of its trace, and its totals.
 pub(crate) fn run(seed: u64, trace: Trace) -> (u64, Totals) {
-    let mut cluster = Cluster::new(World::new(seed, trace));
+    let mut cluster = Cluster::new(seed, trace);
     cluster.run_for(FAULT_PERIOD);
     cluster.heal();
     cluster.recover();
+    if cluster.scenario.backups.is_some() {
+        cluster.recover_backups();
+    }
     if cluster.may_balance(seed) {
         cluster.balance_among_faults();
     } else {
@@ -75,14 +85,17 @@ pub(crate) fn run(seed: u64, trace: Trace) -> (u64, Totals) {
         aborted: checkers.transactions.count(false),
         results: checkers.results.last.records,
         moves: cluster.admin.balancing.as_ref().map_or(0, |balancing| balancing.moves),
+        points: checkers.whole_points.len(),
+        swept: checkers.named_objects.deleted,
         ..Totals::default()
     };
     (cluster.around.world.trace_hash(), totals)
 }
 
 impl Cluster {
-    fn new(mut world: World) -> Self {
-        let scenario = Scenario::draw(&mut world.random);
+    fn new(seed: u64, trace: Trace) -> Self {
+        let mut world = World::new(seed, trace);
+        let scenario = Scenario::draw(seed, &mut world.random);
         world.note(format_args!("{scenario:?}"));
         let nodes = scenario
             .ids()
@@ -104,6 +117,10 @@ impl Cluster {
         }
         let around = Surroundings {
             network: Network::new(&mut world.random),
+            bucket: scenario
+                .backups
+                .map(|_| Bucket::new(&mut world.random))
+                .unwrap_or_default(),
             checkers: Checkers::new(scenario.durability),
             workload: Workload::default(),
             readers: BTreeMap::new(),
@@ -178,6 +195,13 @@ impl Cluster {
                     node.handle(process.id, Input::Ask(ticket, ask), around);
                 }
             }
+            Event::BackupAsk(to, caller, ask) => {
+                let node = node(nodes, to);
+                if let Some(process) = &node.process {
+                    node.handle(process.id, Input::Backup(BackupInput::Ask(caller, ask)), around);
+                }
+            }
+            Event::Bucket(caller, request) => around.apply_to_bucket(caller, *request),
             Event::Producer(instance, answer) => self.producers.handle(instance, answer, nodes, around),
             Event::Supervise => self.producers.supervise(nodes, around),
             Event::Start(id) => node(nodes, id).start(scenario, around),

@@ -1,10 +1,12 @@
 //! Everything that can be scheduled.
 
-use model::BrokerId;
+use model::{BrokerId, Monotonic};
 use protocol::{Request, Response};
 use raft::{CallId, RequestId, SendError};
 use replication::PartitionKey;
 
+use crate::backups::bucket;
+use crate::backups::messages::{BackupInput, Caller};
 use crate::transactions::messages::{Answer, Ask, Ticket};
 
 pub(crate) type Outcome = Result<Box<Response>, SendError>;
@@ -28,6 +30,10 @@ pub(crate) enum Event {
     Ask(BrokerId, Ticket, Box<Ask>),
     /// A transactional producer gets the answer to the request with that number, or wakes up.
     Producer(u64, Option<(u64, Answer)>),
+    /// A request of a point's coordinator reaches a machine.
+    BackupAsk(BrokerId, Caller, Box<archive::messages::Ask>),
+    /// A request takes effect in the bucket.
+    Bucket(Option<Caller>, Box<bucket::Request>),
     Supervise,
     Start(BrokerId),
     /// The end of a clean shutdown.
@@ -45,6 +51,7 @@ pub(crate) enum Input {
     Answer(u64, Answer),
     Quorum(QuorumInput),
     Broker(BrokerInput),
+    Backup(BackupInput),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -85,6 +92,8 @@ pub(crate) enum Part {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum BrokerCall {
     Lifecycle,
+    /// With the time at which it was sent.
+    Heartbeat(Monotonic),
     AlterPartition,
     Fetch(BrokerId),
 }

@@ -4,6 +4,7 @@
 //! work again. A violated rule is a panic.
 
 mod admin;
+mod backups;
 mod balancing;
 mod batches;
 mod broker_half;
@@ -67,11 +68,14 @@ fn main() -> ExitCode {
             taken,
             delivered,
             moves,
+            points,
+            swept,
         }) => {
             eprintln!("{count} seeds from {from} passed");
             eprintln!("{committed} transactions committed, {aborted} aborted, {results} results of processors");
             eprintln!("{taken} partitions taken by members, {delivered} records delivered by queues");
             eprintln!("{moves} moves asked for by balancing");
+            eprintln!("{points} whole backup points restored and checked, {swept} objects swept");
             ExitCode::SUCCESS
         }
     }
@@ -128,6 +132,7 @@ mod tests {
 
         // A run in which nothing happens would break no rule either.
         assert!(totals.committed > 0 && totals.results > 0 && totals.delivered > 0);
+        assert!(totals.points > 0 && totals.swept > 0);
     }
 
     #[test]
@@ -137,7 +142,7 @@ mod tests {
 
     #[test]
     fn a_seed_determines_its_run() {
-        let [first, again, other] = [1, 1, 2].map(|seed| cluster::run(seed, Trace::Hash));
+        let [first, again, other] = [2, 2, 3].map(|seed| cluster::run(seed, Trace::Hash));
         assert_eq!(first, again);
         assert_ne!(first, other);
     }

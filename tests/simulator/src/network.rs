@@ -99,6 +99,12 @@ impl Network {
         copies.into_iter().flatten().filter(move |_| !is_lost)
     }
 
+    /// Returns the delay of a message that is never duplicated, or `None` if it gets lost.
+    pub(crate) fn arrival(&self, world: &mut World, from: BrokerId, to: BrokerId) -> Option<Duration> {
+        let is_lost = self.has_trouble(world) || self.cuts.contains(&(from, to));
+        (!is_lost).then(|| self.delay(world))
+    }
+
     /// Closes the connections to a process that has ended on a running machine.
     pub(crate) fn reset(&self, world: &mut World, node: BrokerId) {
         for (call, _) in self.open.iter().filter(|(_, (_, to))| *to == node) {

@@ -40,6 +40,7 @@ impl Process {
     fn handle(&mut self, input: Input, around: &mut Surroundings) -> Step {
         match input {
             Input::Broker(input) => return self.broker.on_input(input, around),
+            Input::Backup(input) => return self.broker.on_backup(input, around),
             Input::Ask(ticket, ask) => return self.broker.on_ask(ticket, *ask, around),
             Input::Answer(number, answer) => return self.broker.on_answer(number, answer, around),
             Input::Response(Part::Broker(call), outcome) => {
@@ -131,7 +132,7 @@ impl Node {
 
     fn open(&mut self, id: ProcessId, scenario: &Scenario, world: &mut World) -> Step {
         let incarnation = world.random.uuid();
-        let mut broker = BrokerHalf::open(id, *scenario, incarnation, self.disk.clone())?;
+        let mut broker = BrokerHalf::open(id, *scenario, incarnation, self.disk.clone(), world)?;
         broker.ready_at = world.now.plus(world.random.millis(0..1500));
         self.process = Some(Process {
             id,

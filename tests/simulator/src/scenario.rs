@@ -11,6 +11,7 @@ use replication::FetcherOptions;
 use storage::compaction::CompactionOptions;
 use storage::{Durability, LogOptions};
 
+use crate::backups;
 use crate::random::Random;
 
 pub(crate) const CLUSTER_ID: &str = "BdapmVWEy080AAdoE0wltw";
@@ -25,7 +26,7 @@ pub(crate) const TRANSACTIONS_PARTITION: PartitionIndex = PartitionIndex::new(3)
 pub(crate) const COMPACTED_PARTITION: PartitionIndex = PartitionIndex::new(1);
 /// These two are shorter than the defaults, so that many faults outlast them.
 pub(crate) const LAG_MAX: Duration = Duration::from_millis(1800);
-const SESSION_TIMEOUT: Duration = Duration::from_millis(2500);
+pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// How the voters change. A run has one kind, because together they could take away the majority for good.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,12 +53,13 @@ pub(crate) struct Scenario {
     compacts_coordinators: bool,
     /// Leaders do not say which tombstones they have removed, as if Apache Kafka's cleaner had done it.
     pub(crate) hides_removed_tombstones: bool,
+    pub(crate) backups: Option<archive::Options>,
     snapshot_after_bytes: u64,
     fetch_bytes_max: usize,
 }
 
 impl Scenario {
-    pub(crate) fn draw(random: &mut Random) -> Self {
+    pub(crate) fn draw(seed: u64, random: &mut Random) -> Self {
         let (founders, controllers, nodes) = random.pick(&[(3, 3, 3), (3, 3, 4), (3, 4, 4), (1, 3, 3), (5, 5, 5)]);
         Scenario {
             founders,
@@ -77,6 +79,7 @@ impl Scenario {
             hides_removed_tombstones: random.percent(30),
             snapshot_after_bytes: random.pick(&[1500, 6000, 1 << 20]),
             fetch_bytes_max: random.pick(&[300, 1 << 20]),
+            backups: backups::options(seed, random),
         }
     }
 

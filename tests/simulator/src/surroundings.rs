@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{BrokerId, Offset, PartitionIndex};
 
+use crate::backups::bucket::Bucket;
 use crate::checkers::Checkers;
 use crate::checkers::complete_leader::Logs;
 use crate::network::Network;
@@ -13,6 +14,7 @@ use crate::world::World;
 pub(crate) struct Surroundings {
     pub(crate) world: World,
     pub(crate) network: Network,
+    pub(crate) bucket: Bucket,
     pub(crate) checkers: Checkers,
     pub(crate) workload: Workload,
     /// The logs of running brokers. A repair blocks on its peers, so it reads them directly.

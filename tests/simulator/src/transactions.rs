@@ -17,7 +17,7 @@ use producer::{Producer, Protocol};
 
 /// The transactional ids. Each is also the name of the group whose offset it commits.
 pub(crate) const IDS: [&str; 3] = ["new", "old", PROCESSOR];
-const PROCESSOR: &str = "processor";
+pub(crate) const PROCESSOR: &str = "processor";
 const INSTANCES_MAX: usize = 12;
 
 #[derive(Default)]

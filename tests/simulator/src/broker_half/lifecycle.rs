@@ -2,7 +2,7 @@
 
 use metadata::LogReports;
 use metadata::image::{FeaturesImage, LOST_DIRECTORY};
-use model::Uuid;
+use model::{Monotonic, Uuid};
 use protocol::Response;
 use protocol::messages::assign_replicas_to_dirs_request::{
     AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
@@ -14,7 +14,7 @@ use replication::alter_partition;
 use super::{BrokerHalf, name_of};
 use crate::checkers::fresh_reports::Report;
 use crate::event::BrokerCall;
-use crate::scenario::{CLUSTER_ID, TOPIC, address_of};
+use crate::scenario::{CLUSTER_ID, SESSION_TIMEOUT, TOPIC, address_of};
 use crate::surroundings::Surroundings;
 
 impl BrokerHalf {
@@ -49,13 +49,22 @@ impl BrokerHalf {
             log
         };
         LogReports::collect(&self.image, self.process.node, summary).add_to(&mut heartbeat);
-        self.send(BrokerCall::Lifecycle, controller, heartbeat, around);
+        self.send(BrokerCall::Heartbeat(around.world.now), controller, heartbeat, around);
         let directories = [self.directory_id(), LOST_DIRECTORY];
         for request in directories
             .into_iter()
             .filter_map(|id| self.assignments(id, broker_epoch))
         {
             self.send(BrokerCall::Lifecycle, controller, request, around);
+        }
+    }
+
+    pub(super) fn on_heartbeat_answered(&mut self, sent: Monotonic, response: Option<Response>) {
+        if let Some(Response::BrokerHeartbeat(response)) = response
+            && response.error_code == 0
+            && !response.is_fenced
+        {
+            self.lease_until = self.lease_until.max(sent.plus(SESSION_TIMEOUT));
         }
     }
 

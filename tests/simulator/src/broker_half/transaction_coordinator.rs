@@ -159,6 +159,7 @@ impl BrokerHalf {
 
     fn send_markers(&self, markers: Markers, around: &mut Surroundings) -> Attempt {
         around.checkers.on_markers_sent(&markers);
+        around.checkers.restored_transactions.on_markers_sent(&markers);
         let mut awaited = BTreeMap::new();
         for name in &markers.partitions {
             let index = PartitionIndex::new(name.1);

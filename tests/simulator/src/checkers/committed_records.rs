@@ -2,6 +2,7 @@
 //! once and in its producer's order.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use model::record_batch::BatchHeader;
 use model::{LeaderEpoch, Offset};
@@ -73,6 +74,12 @@ impl CommittedRecords {
             true => self.values.check(replica),
             false => Ok(()),
         }
+    }
+
+    /// The batches that have an offset in the range.
+    pub(super) fn batches_in(&self, offsets: Range<Offset>) -> impl Iterator<Item = &BatchHeader> {
+        let batches = self.batches.range(..offsets.end).map(|(_, header)| header);
+        batches.filter(move |header| header.last_offset() >= offsets.start)
     }
 
     /// The epoch in which the last committed batch was written.

@@ -16,6 +16,8 @@ pub(crate) struct History {
     pub(super) visible: BTreeSet<Offset>,
     /// The transaction of the batch at each offset.
     pub(super) owners: BTreeMap<Offset, usize>,
+    /// The transaction that the marker at each offset commits.
+    pub(super) commit_markers: BTreeMap<Offset, usize>,
     /// The last batch of each transactional producer.
     pub(super) last_batches: BTreeMap<i64, Offset>,
 }
@@ -36,6 +38,9 @@ impl History {
             for (batch, outcome) in own.filter(|it| it.0.header.producer_id == header.producer_id && it.1.is_none()) {
                 *outcome = Some(commits);
                 news.ended.extend(batch.transaction.map(|it| (it, commits)));
+                if let Some(transaction) = batch.transaction.filter(|_| commits) {
+                    self.commit_markers.insert(header.first_offset(), transaction);
+                }
             }
         } else {
             if let Some(transaction) = batch.transaction {

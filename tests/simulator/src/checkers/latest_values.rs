@@ -22,12 +22,17 @@ impl LatestValues {
         }
     }
 
-    pub(crate) fn of(replica: &Replica<SimDisk>) -> anyhow::Result<Self> {
+    pub(crate) fn after<'a>(records: impl IntoIterator<Item = &'a Record>) -> Self {
         let mut found = LatestValues::default();
-        for record in visible_records(replica, replica.log().log_start_offset(), 1 << 16)? {
-            found.apply(&record);
+        for record in records {
+            found.apply(record);
         }
-        Ok(found)
+        found
+    }
+
+    pub(crate) fn of(replica: &Replica<SimDisk>) -> anyhow::Result<Self> {
+        let records = visible_records(replica, replica.log().log_start_offset(), 1 << 16)?;
+        Ok(LatestValues::after(&records))
     }
 
     /// Compares the committed values with those of a replica.

@@ -220,6 +220,9 @@ impl Producer {
             })),
             Step::End { commits } => {
                 around.checkers.transactions.on_end_sent(self.transaction, *commits);
+                if *commits {
+                    around.checkers.on_commit_asked(producer_id, self.transaction);
+                }
                 coordinator(Request::from(EndTxnRequest {
                     transactional_id: self.id.into(),
                     producer_id,
