@@ -8,7 +8,8 @@
 //! ```
 //! At the instant, no broker commits. What any client or task has seen by then is below the held high watermarks, so the point has the
 //! cause of everything that it has. That needs every true leader to be among those that hold. So the reports must match metadata that
-//! is as new as every broker's, and that metadata must have no other running broker.
+//! is as new as every broker's and the controller's, and that metadata must have no other running broker. The brokers alone would not
+//! do: all that the coordinator knows of can be behind, while others that it has not heard of lead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,6 +36,10 @@ const OFFLINE: &str = "offline";
 pub trait Cluster: Sync {
     /// Asks the brokers at the same time. Returns their replies in the same order, `None` where there is none in time.
     fn ask(&self, brokers: &[BrokerId], ask: Ask) -> impl Future<Output = Vec<Option<Reply>>> + Send;
+
+    /// Asks the active controller for the high watermark of the metadata log, with DescribeQuorum. `None` if there is no answer in
+    /// time, or the controller does not know it yet.
+    fn committed_metadata(&self) -> impl Future<Output = Option<Offset>> + Send;
 
     /// Waits a bounded time for the coordinator's metadata to reach the offset.
     fn metadata(&self, offset: Offset) -> impl Future<Output = Option<Metadata>> + Send;
@@ -74,6 +79,8 @@ pub enum PointError {
     Refused(BrokerId, String),
     #[error("the brokers or the leaders of partitions have changed meanwhile")]
     Changed,
+    #[error("the active controller does not answer in time")]
+    SilentController,
     #[error("the metadata of the coordinating broker is behind")]
     MetadataBehind,
     #[error("cannot encode the metadata: {0}")]
@@ -100,9 +107,10 @@ pub async fn take_point(host: &impl Host, cluster: &impl Cluster, attempt: Attem
 
     let id = PointId::new(host.now(), host.random());
     let reports = hold(cluster, &brokers, id).await?;
-    let newest = reports.values().map(|report| report.metadata_offset).max();
-    let metadata = cluster.metadata(newest.unwrap_or_default()).await;
-    let metadata = metadata.ok_or(PointError::MetadataBehind)?;
+    let committed = cluster.committed_metadata().await.ok_or(PointError::SilentController)?;
+    let applied = reports.values().map(|report| report.metadata_offset);
+    let newest = applied.fold(committed, Offset::max);
+    let metadata = cluster.metadata(newest).await.ok_or(PointError::MetadataBehind)?;
 
     let mut problems = check_leaders(&metadata, &reports)?;
     let check_whole = |problems: &Problems| match gaps(&metadata.partitions, problems).into_iter().next() {

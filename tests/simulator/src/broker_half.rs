@@ -22,6 +22,7 @@ use replication::alter_partition::Proposals;
 use replication::{Effect, Fetcher, PartitionKey, PartitionState, Replica, WaiterId};
 use storage::{LogDirectory, PartitionLog, SimDisk, SyncHandle};
 
+use crate::backups::messages::Answer;
 use crate::event::{BrokerCall, BrokerInput, Event, Input, Part, ProcessId, Sender};
 use crate::scenario::{LAG_MAX, LOG_DIRECTORY, Scenario, TOPIC};
 use crate::surroundings::Surroundings;
@@ -160,6 +161,9 @@ impl BrokerHalf {
             // The broker acts on what the metadata log shows.
             BrokerCall::Lifecycle => {}
             BrokerCall::Heartbeat(sent) => self.on_heartbeat_answered(sent, response),
+            BrokerCall::DescribeQuorum(number) => {
+                self.answer_archiver(number, Answer::of_controller(response), around)?
+            }
             BrokerCall::AlterPartition => self.on_proposals_answered(response),
             BrokerCall::Fetch(leader) => self.on_fetched(leader, response, around)?,
         }

@@ -95,6 +95,8 @@ pub(crate) enum BrokerCall {
     /// With the time at which it was sent.
     Heartbeat(Monotonic),
     AlterPartition,
+    /// With the number of the call that a point waits for.
+    DescribeQuorum(u64),
     Fetch(BrokerId),
 }
 

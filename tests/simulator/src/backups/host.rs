@@ -193,6 +193,13 @@ impl Cluster for SimHost {
         replies
     }
 
+    async fn committed_metadata(&self) -> Option<Offset> {
+        match self.call(Call::Controller).await {
+            Answer::Controller(high_watermark) => high_watermark,
+            _ => None,
+        }
+    }
+
     async fn metadata(&self, offset: Offset) -> Option<Metadata> {
         for _ in 0..METADATA_WAITS_MAX {
             let image = self.image();

@@ -13,7 +13,7 @@ use storage::SimDisk;
 
 use super::{BrokerHalf, Step, name_of};
 use crate::backups::host::{SimHost, Task, poll};
-use crate::backups::messages::{BackupInput, Caller};
+use crate::backups::messages::{Answer, BackupInput, Caller};
 use crate::event::{Event, Input, ProcessId};
 use crate::surroundings::Surroundings;
 use uploads::Uploads;
@@ -46,12 +46,7 @@ impl Archiver {
 impl BrokerHalf {
     pub(crate) fn on_backup(&mut self, input: BackupInput, around: &mut Surroundings) -> Step {
         match input {
-            BackupInput::Answer(number, answer) => {
-                if self.archiver().host.answer(number, *answer) {
-                    self.run_archiver(around)?;
-                }
-                return Ok(());
-            }
+            BackupInput::Answer(number, answer) => return self.answer_archiver(number, *answer, around),
             BackupInput::Ask(caller, ask) => {
                 let reply = self.answer_coordinator(*ask, around);
                 self.run_archiver(around)?;
@@ -65,6 +60,13 @@ impl BrokerHalf {
             }
         }
         self.carry_out(around)
+    }
+
+    pub(super) fn answer_archiver(&mut self, number: u64, answer: Answer, around: &mut Surroundings) -> Step {
+        if self.archiver().host.answer(number, answer) {
+            self.run_archiver(around)?;
+        }
+        Ok(())
     }
 
     /// Uploads between points, where a piece's worth of records is waiting.
@@ -193,7 +195,7 @@ impl BrokerHalf {
 
         let process = self.process;
         for (number, call) in archiver.host.take_calls() {
-            around.call(Caller { process, number }, call);
+            around.call(Caller { process, number }, call, self.controller);
         }
         Ok(())
     }

@@ -15,6 +15,7 @@ type Ends = [Offset; TRANSACTIONS_PARTITION.get() as usize + 1];
 pub(crate) struct OneInstant {
     now: Ends,
     earlier: BTreeSet<Ends>,
+    /// Without the points that have found no broker to ask.
     at_beginning: BTreeMap<PointId, Ends>,
 }
 
@@ -42,7 +43,7 @@ impl OneInstant {
         );
         // The ends only grow, so their order is that of the instants.
         assert!(
-            ends >= self.at_beginning[&point],
+            Some(&ends) >= self.at_beginning.get(&point),
             "point {point} lacks records that were committed before it"
         );
     }

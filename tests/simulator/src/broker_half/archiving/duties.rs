@@ -13,7 +13,7 @@ use crate::backups::host::{SimHost, Task, unfenced_brokers};
 use crate::scenario::CLUSTER_ID;
 
 /// In milliseconds.
-const POINT_PAUSE: Range<u64> = 50..2500;
+const POINT_PAUSE: Range<u64> = 50..1500;
 const SWEEP_PAUSE: Range<u64> = 100..600;
 /// After this many failures in a row, a partial point is accepted.
 const FAILURES_MAX: u32 = 2;
