@@ -45,3 +45,6 @@ pub use store::{Condition, Object, Store, StoreError, Version};
 pub use sweep::{Sweeper, Swept};
 pub use taking::{Attempt, Cluster, HOLD_MAX, Leadership, Metadata, PointError, take_point};
 pub use writer::{Cut, UploadError, Writer};
+
+#[cfg(test)]
+mod tests;

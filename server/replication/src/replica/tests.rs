@@ -1,6 +1,7 @@
 //! Scripted tests of inputs and effects on a simulated disk.
 
 mod followers;
+mod holding;
 mod tombstones;
 mod transactions;
 

@@ -10,6 +10,7 @@ mod kafka_files;
 mod ledger;
 mod model;
 mod new_logs;
+mod pinned;
 mod relocation;
 mod relocation_simulation;
 mod repair;
