@@ -13,6 +13,9 @@ pub struct ClusterStatus {
     #[schema(required)]
     pub quorum: Option<QuorumStatus>,
     pub faults: Vec<ClusterFault>,
+    /// The age of the newest complete backup point, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_age_ms: Option<u64>,
     /// The replicas of all partitions, if requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topics: Option<Vec<TopicReplicas>>,
@@ -107,6 +110,9 @@ pub struct ClusterHealth {
     /// True if there are no faults.
     pub healthy: bool,
     pub faults: Vec<ClusterFault>,
+    /// The age of the newest complete backup point, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_age_ms: Option<u64>,
 }
 
 /// Something that needs an operator's attention.
@@ -117,7 +123,8 @@ pub struct ClusterFault {
     /// `under_replicated_partitions`, `balance_blocked`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
     /// `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
     /// `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
-    /// `ignored_remote_storage`, `invalid_connections`, `source_failed`, `processor_fault` or `worker_disconnected`.
+    /// `ignored_remote_storage`, `invalid_connections`, `source_failed`, `archive_damaged`, `backup_overdue`,
+    /// `archive_behind`, `restoring_topic`, `processor_fault` or `worker_disconnected`.
     pub code: String,
     /// `critical` if requests fail or readers are stuck now, otherwise `warning`.
     pub severity: String,

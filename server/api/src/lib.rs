@@ -4,6 +4,7 @@
 //! `#[serde(default)]`, and `#[schema(required)]` if this release always sends it. It reads those of later releases too, so
 //! each enum in a response is [`Extensible`].
 
+pub mod backups;
 pub mod cluster;
 pub mod compaction;
 pub mod comparison;

@@ -19,6 +19,7 @@
 //! - A new object is named by a manifest or a point within [`Options::work_max`], or never.
 
 mod archived_log;
+pub mod commands;
 mod document;
 mod host;
 mod listing;
@@ -27,23 +28,30 @@ pub mod messages;
 mod owner;
 mod point;
 mod reading;
+mod schedule;
 mod store;
 mod sweep;
 mod taking;
+mod topic_restore;
+mod verifying;
 mod writer;
 
 pub use archived_log::{ArchivedLog, PartitionKey, Piece, PieceId};
 pub use document::DocumentError;
 pub use host::{Host, Options};
-pub use listing::{At, ChoiceError, Listing, choose, list_points};
+pub use listing::{At, ChoiceError, Listing, choose, list_points, read_point};
 pub use owner::{Owner, OwnerError, claim};
 pub use point::{Gap, Part, Point, PointId, PointIdError, write_part};
 pub use reading::{
-    Contents, Damage, ReadError, RestoreError, Verification, read_contents, restore_log, restore_piece, verify,
+    Contents, Damage, ReadError, RestoreError, Verification, read_contents, read_metadata, restore_log, restore_piece,
+    verify,
 };
+pub use schedule::Schedule;
 pub use store::{Condition, Object, Store, StoreError, Version};
 pub use sweep::{Sweeper, Swept};
 pub use taking::{Attempt, Cluster, HOLD_MAX, Leadership, Metadata, PointError, take_point};
+pub use topic_restore::{Copying, SourceError, TopicSource, restored_producer};
+pub use verifying::{VerifyError, verify_archive};
 pub use writer::{Cut, UploadError, Writer};
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use model::{Timestamp, rfc3339};
 
 use crate::document;
 use crate::point::{COMPLETE, POINTS_FOLDER, Point, PointId, split_name};
-use crate::reading::Damage;
+use crate::reading::{Damage, ReadError};
 use crate::store::{Store, StoreError};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -49,6 +49,22 @@ pub async fn list_points(store: &impl Store) -> Result<Listing, StoreError> {
     Listing::default().renewed(store).await
 }
 
+/// `None` if there is no such point.
+///
+/// # Errors
+/// If its object `complete` is damaged, or the store fails.
+pub async fn read_point(store: &impl Store, id: PointId) -> Result<Option<Point>, ReadError> {
+    let name = id.name_of(COMPLETE);
+    let Some(object) = store.get(&name).await? else {
+        return Ok(None);
+    };
+    match document::decode::<Point>(&object.content) {
+        Ok(point) if point.id == id => Ok(Some(point)),
+        Ok(_) => Err(Damage::corrupt(name).into()),
+        Err(error) => Err(Damage::of_document(name, error).into()),
+    }
+}
+
 impl Listing {
     /// Lists the points again. A point never changes, so only the new ones are read.
     ///
@@ -71,15 +87,11 @@ impl Listing {
                 continue;
             }
 
-            let name = id.name_of(COMPLETE);
-            // A sweep may have deleted it since.
-            let Some(object) = store.get(&name).await? else {
-                continue;
-            };
-            match document::decode::<Point>(&object.content) {
-                Ok(point) if point.id == id => listing.points.push(point),
-                Ok(_) => listing.unreadable.push((id, Damage::corrupt(name))),
-                Err(error) => listing.unreadable.push((id, Damage::of_document(name, error))),
+            match read_point(store, id).await {
+                // A sweep may have deleted it since.
+                Ok(point) => listing.points.extend(point),
+                Err(ReadError::Damaged(damage)) => listing.unreadable.push((id, damage)),
+                Err(ReadError::Store(error)) => return Err(error),
             }
         }
         Ok(listing)
@@ -92,11 +104,10 @@ impl Listing {
 /// If no point fits.
 pub fn choose(points: &[Point], at: Option<At>, allows_partial: bool) -> Result<&Point, ChoiceError> {
     let oldest = points.first().ok_or(ChoiceError::Empty)?;
-    let mut fitting = points.iter().rev().filter(|point| match at {
-        None => true,
-        Some(At::Time(time)) => point.id.time <= time,
-        Some(At::Point(id)) => point.id == id,
-    });
+    let mut fitting = points
+        .iter()
+        .rev()
+        .filter(|point| at.is_none_or(|at| at.admits(point.id)));
 
     let newest = fitting.clone().next();
     if let Some(point) = fitting.find(|point| allows_partial || !point.is_partial()) {
@@ -113,6 +124,16 @@ pub fn choose(points: &[Point], at: Option<At>, allows_partial: bool) -> Result<
             (None, _) => ChoiceError::TooEarly(oldest.id.time),
         },
     )
+}
+
+impl At {
+    #[must_use]
+    pub fn admits(self, point: PointId) -> bool {
+        match self {
+            At::Time(time) => point.time <= time,
+            At::Point(id) => point == id,
+        }
+    }
 }
 
 impl FromStr for At {

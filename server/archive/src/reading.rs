@@ -18,9 +18,9 @@ use crate::point::{Part, Point};
 use crate::store::{Store, StoreError};
 
 /// A log rolls its segments only between appends.
-const APPEND_BYTES_MAX: usize = 1 << 20;
+pub(crate) const APPEND_BYTES_MAX: usize = 1 << 20;
 /// The offsets of a segment must fit its index.
-const APPEND_OFFSETS_MAX: i64 = 1 << 30;
+pub(crate) const APPEND_OFFSETS_MAX: i64 = 1 << 30;
 /// A verification counts further damaged objects without naming them.
 const NAMED_DAMAGE_MAX: usize = 10_000;
 
@@ -77,13 +77,21 @@ pub struct Verification {
 /// # Errors
 /// If an object of the point itself is damaged, or the store fails.
 pub async fn read_contents(store: &impl Store, point: &Point) -> Result<Contents, ReadError> {
-    let metadata = read_part(store, point, &point.metadata).await?;
+    let metadata = read_metadata(store, point).await?;
     let mut logs = BTreeMap::new();
     for part in &point.parts {
         let found = read_logs(store, point, part).await?;
         logs.extend(found.into_iter().map(|log| (log.key(), log)));
     }
     Ok(Contents { metadata, logs })
+}
+
+/// Returns a Kafka snapshot.
+///
+/// # Errors
+/// If it is damaged, or the store fails.
+pub async fn read_metadata(store: &impl Store, point: &Point) -> Result<Bytes, ReadError> {
+    read_part(store, point, &point.metadata).await
 }
 
 pub(crate) async fn read_logs(store: &impl Store, point: &Point, part: &Part) -> Result<Vec<ArchivedLog>, ReadError> {

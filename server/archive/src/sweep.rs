@@ -35,6 +35,7 @@ pub struct Sweeper {
     unnamed: BTreeMap<String, u8>,
     last_pass_ended: Option<Timestamp>,
     listing: Listing,
+    in_use: BTreeSet<PointId>,
 }
 
 /// The outcome of a pass.
@@ -46,6 +47,8 @@ pub struct Swept {
     pub size_bytes: u64,
     /// The objects that have a name and are missing or unreadable. Pieces are not read.
     pub damage: Vec<Damage>,
+    /// The points that name such an object.
+    pub damaged_points: Vec<PointId>,
 }
 
 /// What the manifests and points name.
@@ -58,6 +61,11 @@ struct Names {
 }
 
 impl Sweeper {
+    /// These points do not expire, because topics are being restored from them.
+    pub fn keep(&mut self, points: BTreeSet<PointId>) {
+        self.in_use = points;
+    }
+
     #[must_use]
     pub fn is_due(&self, host: &impl Host) -> bool {
         let interval_ms = i64::try_from(host.options().sweep_interval.as_millis()).unwrap_or(i64::MAX);
@@ -100,19 +108,40 @@ impl Sweeper {
             self.unnamed.remove(name);
         }
 
+        let damaged_points = self.harmed_points(host, &names.damage).await?;
         names.damage.truncate(DAMAGE_MAX);
         Ok(Some(Swept {
             expired_points,
             deleted_objects: doomed.len(),
             size_bytes,
             damage: names.damage,
+            damaged_points,
         }))
+    }
+
+    /// Reads the points again if a piece is missing, which is rare.
+    async fn harmed_points(&self, host: &impl Host, damage: &[Damage]) -> Result<Vec<PointId>, StoreError> {
+        let own_objects = damage.iter().filter_map(|damage| point::split_name(&damage.object));
+        let mut harmed: BTreeSet<PointId> = own_objects.map(|(id, _)| id).collect();
+
+        let missing: Vec<PieceId> = damage.iter().filter_map(|damage| damage.piece).collect();
+        for point in self.listing.points.iter().filter(|_| !missing.is_empty()) {
+            let mut names = Names::default();
+            names.add_point(host, point).await?;
+            harmed.extend(
+                missing
+                    .iter()
+                    .any(|id| names.pieces.contains_key(id))
+                    .then_some(point.id),
+            );
+        }
+        Ok(harmed.into_iter().collect())
     }
 
     /// Deletes the object `complete` of the points that are no longer kept. Their other objects then have no name.
     async fn expire_points(&mut self, host: &impl Host) -> Result<usize, StoreError> {
         self.listing = retrying(host, || self.listing.renewed(host)).await?;
-        let expired = expired(&self.listing, host.now(), &host.options());
+        let expired = &expired(&self.listing, host.now(), &host.options()) - &self.in_use;
         for id in &expired {
             let name = id.name_of(COMPLETE);
             retrying(host, || host.delete(&name)).await?;

@@ -19,7 +19,7 @@ use model::{BrokerId, LeaderEpoch, Offset, TopicName};
 
 use crate::archived_log::{ArchivedLog, PartitionKey, PieceId};
 use crate::document;
-use crate::host::{Host, TRIES_MAX, create_once, is_overdue, retrying};
+use crate::host::{Host, TRIES_MAX, create_once, get, is_overdue, retrying};
 use crate::manifest;
 use crate::messages::{Ask, Led, Reply, Report};
 use crate::point::{COMPLETE, Gap, Part, Point, PointId, write_object, write_part};
@@ -87,6 +87,10 @@ pub enum PointError {
     Metadata(String),
     #[error("cannot back up {}: {}", .0.name(), .0.reason)]
     Partial(Gap),
+    #[error(
+        "the coordinating broker cannot find the object {0} that its writer has stored: all brokers must share one archive"
+    )]
+    Unshared(String),
     #[error("the uploads are not finished yet; they continue, and a later point will use them")]
     Overdue,
     #[error(transparent)]
@@ -126,6 +130,7 @@ pub async fn take_point(host: &impl Host, cluster: &impl Cluster, attempt: Attem
     };
     let mut parts = await_uploads(host, cluster, brokers, (id, ask), &mut problems).await?;
     check_whole(&problems)?;
+    check_shared(host, id, &parts).await?;
     if !problems.is_empty() {
         parts.push(write_offline(host, id, &metadata.partitions, &problems).await?);
     }
@@ -241,6 +246,16 @@ async fn await_uploads(
         }
         host.sleep(POLL_INTERVAL).await;
     }
+}
+
+/// The same URL can name a different directory on each machine.
+async fn check_shared(host: &impl Host, id: PointId, parts: &[Part]) -> Result<(), PointError> {
+    for part in parts {
+        if get(host, &id.name_of(&part.file)).await?.is_none() {
+            return Err(PointError::Unshared(part.file.clone()));
+        }
+    }
+    Ok(())
 }
 
 /// Lists what the archive has of the partitions that no leader has added.

@@ -1,13 +1,14 @@
 //! The components that work on a broker's partitions. They know the [`Broker`], and it does not know them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use deployment::write_rules::WriteRules;
 use model::{ErrorCode, Fault, PartitionIndex, ProducerId, TopicName};
 
+use crate::archiver::Archiver;
 use crate::assignments::Assignments;
 use crate::cleaner::{Cleaner, CleanerFigures};
 use crate::cleaning_state::CompactionProgress;
@@ -43,6 +44,8 @@ pub struct Components {
     pub(crate) scrubber: Arc<Scrubber>,
     pub(crate) repairer: Arc<Repairer>,
     pub(crate) mover: Arc<Mover>,
+    /// Set if the node has an archive.
+    pub(crate) archiver: OnceLock<Weak<Archiver>>,
     /// The number of segments that the last retention check kept because of future timestamps.
     pub(crate) future_segments: Arc<AtomicU64>,
     pub(crate) in_sync_shrinks: AtomicU64,
@@ -88,6 +91,7 @@ impl Components {
             repairer: Repairer::new(broker.clone()),
             mover: Mover::new(broker.clone(), assignments.clone()),
             assignments,
+            archiver: OnceLock::new(),
             future_segments: Arc::default(),
             in_sync_shrinks: AtomicU64::new(0),
             in_sync_expansions: AtomicU64::new(0),
@@ -104,6 +108,10 @@ impl Components {
     /// Until then, topics with schema validation take no records.
     pub fn attach_registry(&self, registry: Arc<registry::Registry>) {
         self.topic_validators.attach_registry(registry);
+    }
+
+    pub(crate) fn archiver(&self) -> Option<Arc<Archiver>> {
+        self.archiver.get()?.upgrade()
     }
 
     pub(crate) async fn new_producer_id(&self) -> Result<ProducerId, ErrorCode> {

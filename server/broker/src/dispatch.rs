@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ::metadata::security_description;
-use client::admin::{ClusterState, NodeReport, SURVEY_TAG};
+use client::admin::{BACKUP_TAG, ClusterState, NodeReport, SURVEY_TAG};
 use coordinator::TopicLookup;
 use futures_util::future::BoxFuture;
 use model::{BrokerId, Uuid};
@@ -18,6 +18,7 @@ use protocol::messages::produce_request::ProduceRequest;
 use protocol::{ApiKey, Request, Response};
 use security::{Authorizer, Operation, Resource, Verdict};
 
+use crate::archiver;
 use crate::components::Components;
 use crate::consumer_sessions::SESSIONLESS_EPOCH;
 use crate::coordinators::{Extras, SHARE_STATE_VERSIONS};
@@ -272,9 +273,10 @@ impl BrokerDispatch {
             Request::AlterReplicaLogDirs(request) => {
                 Box::pin(alter_replica_log_dirs::handle(components, request)).await
             }
-            Request::DescribeLogDirs(request) => {
-                Box::pin(describe_log_dirs::handle(broker, &self.report, request)).await
-            }
+            Request::DescribeLogDirs(request) => match request.unknown_tagged_fields.get(BACKUP_TAG) {
+                Some(field) => Box::pin(archiver::handle(components, context, field.clone())).await,
+                None => Box::pin(describe_log_dirs::handle(components, &self.report, request)).await,
+            },
             Request::DescribeTopicPartitions(request) => describe_topic_partitions::handle(broker, context, &request),
             Request::DescribeAcls(_) | Request::DescribeUserScramCredentials(_) | Request::DescribeClientQuotas(_) => {
                 let has_authorizer = self.authorizer().has_policy();

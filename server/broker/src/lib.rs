@@ -8,6 +8,7 @@
 //! such as the coordinators and the log cleaner. They know the `Broker`, and it does not know them.
 
 mod acl_lease;
+mod archiver;
 mod assignments;
 mod background;
 mod balancing;
@@ -60,6 +61,7 @@ mod validators;
 mod view;
 mod withdrawal;
 
+pub use archiver::{BackupFigures, BackupParts, Backups};
 pub use balancing::keep_balanced;
 pub use cleaner::CleanerFigures;
 pub use cleaning_state::{CompactionProgress, CompactionRound, CompactionState};

@@ -222,6 +222,7 @@ impl<'a> Update<'a> {
                         running.reconfigure(assigned.log_options(broker));
                         running.set_throttles(throttles(broker, &assigned));
                         running.set_schema_validation(assigned.settings.schema_validation);
+                        running.set_restoring(assigned.settings.is_restoring);
                     }
                     self.assign(&running, &assigned);
                 }
@@ -247,6 +248,7 @@ impl<'a> Update<'a> {
                 Ok(running) => {
                     running.set_throttles(throttles(broker, &assigned));
                     running.set_schema_validation(assigned.settings.schema_validation);
+                    running.set_restoring(assigned.settings.is_restoring);
                     broker.partitions().add(running.clone());
                     self.assign(&running, &assigned);
                     if let Err(error) = broker.directories().resume_move(&assigned.name(), topic.id) {

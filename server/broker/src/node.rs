@@ -171,7 +171,8 @@ impl Broker {
             return Err(ErrorCode::KafkaStorageError);
         }
         partition.assignment().check_leader_epoch(epoch)?;
-        if !partition.is_leader() || partition.is_deleted() {
+        // Clients retry this error by themselves, so they wait for a restore.
+        if !partition.is_leader() || partition.is_deleted() || partition.is_restoring() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         if !partition.is_replicated() || self.has_lease() {

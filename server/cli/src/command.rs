@@ -4,8 +4,8 @@ use std::pin::Pin;
 
 use crate::options::ClusterArgs;
 use crate::{
-    acl, cluster, config, connection, group, health, pipeline, quota, schema, sink, source, token, topic, transaction,
-    user, wasm,
+    acl, backup, cluster, config, connection, group, health, pipeline, quota, schema, sink, source, token, topic,
+    transaction, user, wasm,
 };
 
 /// A parsed command.
@@ -13,6 +13,7 @@ use crate::{
 pub enum Command {
     Acl(acl::Verb),
     Apply(pipeline::ApplyArgs),
+    Backup(backup::Verb, backup::OpenArchive),
     Cluster(cluster::Verb),
     Config(config::Verb),
     Connection(connection::ConnectionArgs),
@@ -37,6 +38,7 @@ impl Command {
         match self {
             Command::Acl(verb) => Box::pin(acl::run(options, verb)),
             Command::Apply(args) => Box::pin(pipeline::apply(options, args)),
+            Command::Backup(verb, open) => Box::pin(backup::run(options, verb, open)),
             Command::Cluster(verb) => Box::pin(cluster::run(options, verb)),
             Command::Config(verb) => Box::pin(config::run(options, verb)),
             Command::Connection(args) => Box::pin(connection::run(options, args)),

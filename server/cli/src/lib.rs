@@ -3,6 +3,7 @@
 //! A release build does not optimise this crate. Code that runs for every record belongs in `millstream::commands`.
 
 pub mod acl;
+pub mod backup;
 pub mod cluster;
 mod command;
 pub mod completions;

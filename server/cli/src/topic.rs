@@ -5,6 +5,7 @@ mod export;
 mod get;
 pub mod loading;
 pub mod plugins;
+mod restore;
 mod search;
 
 use std::collections::BTreeMap;
@@ -48,6 +49,7 @@ pub enum Verb {
     Get(get::GetArgs),
     Search(search::SearchArgs),
     Export(export::ExportArgs),
+    Restore(restore::RestoreArgs),
     /// Change a topic's configuration.
     Alter {
         /// Topic name.
@@ -159,6 +161,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()>
         Verb::Get(args) => get::run(cluster, args).await,
         Verb::Search(args) => search::run(cluster, args).await,
         Verb::Export(args) => export::run(cluster, args).await,
+        Verb::Restore(args) => restore::run(&cluster.connect().await?, args).await,
         Verb::Alter {
             topic,
             set,

@@ -6,6 +6,7 @@
 //! `survey` collects the state of a cluster with Kafka's requests. The crate `monitor` judges its health and plans moves from it.
 
 mod access;
+mod backups;
 mod balance;
 mod broker_survey;
 mod brokers;
@@ -41,6 +42,7 @@ pub(crate) use groups::commit_request;
 pub(crate) use sample::OFFSETS_TOPIC;
 
 pub use access::User;
+pub use backups::{BACKUP_AGE_TAG, BACKUP_TAG, backup_request};
 pub use balance::BalanceKeys;
 pub use broker_survey::SURVEY_TAG;
 pub use cluster::Cluster;
@@ -68,7 +70,7 @@ pub use state::{
 };
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{Outcome, TransactionAbort, TransactionDescription, TransactionList, TransactionListing};
-pub use voters::CONTROLLER_LISTENER_TAG;
+pub use voters::{CONTROLLER_LISTENER_TAG, quorum_request};
 
 use model::ErrorCode;
 use protocol::{Request, Response};

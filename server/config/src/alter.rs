@@ -10,7 +10,7 @@ use crate::error::{AlterError, ConfigError};
 use crate::group_checks::{check_client_metrics, check_group};
 use crate::keys::{Scope, lookup};
 use crate::layers::{BrokerConfigs, Configs};
-use crate::topic_settings::{REMOTE_STORAGE_KEY, TopicSettings};
+use crate::topic_settings::{REMOTE_STORAGE_KEY, RESTORE_FROM_KEY, TopicSettings};
 use crate::{BrokerSettings, names, protection, topic_settings};
 use std::collections::BTreeSet;
 
@@ -128,6 +128,15 @@ pub fn alter(
         };
     }
     check_names(target, changes)?;
+    if target == Target::Topic
+        && next
+            .get(RESTORE_FROM_KEY)
+            .is_some_and(|source| current.get(RESTORE_FROM_KEY) != Some(source))
+    {
+        return Err(AlterError::Config(format!(
+            "{RESTORE_FROM_KEY} can only be set when a topic is created"
+        )));
+    }
     check(target, &next, broker)?;
     // Deleting stays possible, so that a stored setting can be removed.
     if target.scope() == Scope::Broker && changes.iter().any(|change| change.operation != Operation::Delete) {
@@ -159,7 +168,9 @@ pub fn replace(
         operation: Operation::Set,
         value: *value,
     });
-    let described = current.keys().filter(|name| *name != FOUNDING_BALANCE_MODE_KEY);
+    let described = current
+        .keys()
+        .filter(|name| ![FOUNDING_BALANCE_MODE_KEY, RESTORE_FROM_KEY].contains(&name.as_str()));
     let gone = described.filter(|name| !next.iter().any(|(each, _)| each == name));
     let deleted = gone.map(|name| Change {
         name,

@@ -1,6 +1,7 @@
 //! A node's configuration as typed fields, with one struct per component.
 
 use crate::address::{Address, parse_voter};
+use crate::backup::BackupSettings;
 use crate::balance::BalanceSettings;
 use crate::broker_rules::{self, log_directories};
 use crate::error::ConfigError;
@@ -217,6 +218,7 @@ pub struct BrokerSettings {
     pub fetch: FetchSettings,
     pub log: LogSettings,
     pub replication: ReplicationSettings,
+    pub backup: BackupSettings,
     pub balance: BalanceSettings,
     pub groups: GroupSettings,
     pub consumer_groups: ConsumerGroupSettings,
@@ -293,6 +295,7 @@ impl BrokerSettings {
             },
             log: log(values)?,
             replication: replication(values)?,
+            backup: BackupSettings::read(values)?,
             balance: BalanceSettings::read(values)?,
             groups: groups(values)?,
             consumer_groups: consumer_groups(values)?,

@@ -6,6 +6,7 @@
 
 mod address;
 mod alter;
+mod backup;
 mod balance;
 mod broker_rules;
 mod broker_settings;
@@ -28,6 +29,7 @@ mod value;
 
 pub use address::Address;
 pub use alter::{Change, Changed, Operation, Target, alter, check_broker, check_topic, replace};
+pub use backup::{ARCHIVE_PREFIX, ARCHIVE_RATE_KEY, BackupSettings};
 pub use balance::{BalanceMode, BalanceSettings, FOUNDING_BALANCE_MODE_KEY};
 pub use broker_settings::{
     BrokerHeartbeatSettings, BrokerSettings, ConnectionSettings, ConsumerGroupSettings, FetchSettings, GroupSettings,
@@ -47,7 +49,8 @@ pub use names::{Notice, hint};
 pub use protection::{AUTHORIZER, AUTHORIZER_KEYS, STANDARD_AUTHORIZER, asks_for_security, is_security_key};
 pub use server_properties::{DEFAULT_LOG_DIRECTORY, Loaded, ServerProperties, Setting, decode_text};
 pub use topic_settings::{
-    AckDurability, CleanupPolicy, CompressionType, ProduceValidation, REMOTE_STORAGE_KEY, RESTORED_AT_KEY,
-    RESTORED_AT_PENDING, SchemaValidation, SubjectNameStrategy, ThrottledReplicas, TimestampType, TopicSettings,
+    AckDurability, CleanupPolicy, CompressionType, ProduceValidation, REMOTE_STORAGE_KEY, RESTORE_FROM_KEY,
+    RESTORED_AT_KEY, RESTORED_AT_PENDING, SchemaValidation, SubjectNameStrategy, ThrottledReplicas, TimestampType,
+    TopicSettings,
 };
 pub use value::Value;

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 pub const REMOTE_STORAGE_KEY: &str = "remote.storage.enable";
 pub const RESTORED_AT_KEY: &str = "millstream.restored.at.ms";
+/// Set from the creation of a topic until its records are restored.
+pub const RESTORE_FROM_KEY: &str = "millstream.restore.from";
 /// The value of [`RESTORED_AT_KEY`] until a controller replaces it with its time. It is later than any record.
 pub const RESTORED_AT_PENDING: &str = "9223372036854775807";
 
@@ -96,6 +98,7 @@ pub struct TopicSettings {
     pub retention: Option<Duration>,
     /// No record counts as older for `retention`.
     pub restored_at: Option<Timestamp>,
+    pub is_restoring: bool,
     pub retention_bytes: Option<u64>,
     pub file_delete_delay: Duration,
     pub cleanup_policy: CleanupPolicy,
@@ -182,6 +185,13 @@ impl TopicSettings {
 
     pub(crate) fn read(overrides: &Configs, defaults: &Configs) -> TopicSettings {
         let values = TopicValues { overrides, defaults };
+        let is_restoring = overrides.contains_key(RESTORE_FROM_KEY);
+        let restored_at_ms = if is_restoring {
+            i64::MAX
+        } else {
+            values.number(RESTORED_AT_KEY)
+        };
+
         TopicSettings {
             segment_bytes: values
                 .size("internal.segment.bytes")
@@ -192,7 +202,8 @@ impl TopicSettings {
             index_interval_bytes: values.u32("index.interval.bytes"),
             preallocate: values.boolean("preallocate"),
             retention: values.limit("retention.ms").map(Duration::from_millis),
-            restored_at: Timestamp::from_wire(values.number(RESTORED_AT_KEY)),
+            restored_at: Timestamp::from_wire(restored_at_ms),
+            is_restoring,
             retention_bytes: values.limit("retention.bytes"),
             file_delete_delay: values.duration("file.delete.delay.ms"),
             cleanup_policy: values.cleanup_policy(),

@@ -6,6 +6,7 @@
 //!
 //! The crate is deterministic: time, random bytes and the cluster's topics are arguments.
 
+pub mod archived;
 pub mod fan_out;
 pub mod group;
 mod loader;

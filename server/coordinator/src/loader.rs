@@ -1,6 +1,7 @@
 //! Replays the committed batches of a coordinator's partition into a new shard.
 
 use bytes::Bytes;
+use model::ProducerId;
 use model::record_batch::{Batch, BatchError, ControlType, DecompressionLimit, RecordReader};
 
 use crate::runner::Runner;
@@ -13,6 +14,13 @@ pub enum LoadError {
     Batch(#[from] BatchError),
     #[error("cannot replay a record")]
     Replay(#[from] ReplayError),
+}
+
+pub(crate) enum Entry {
+    /// With its producer, if it belongs to a transaction.
+    Record(Option<ProducerId>, Record),
+    /// The end of a transaction, and whether it commits.
+    Marker(ProducerId, bool),
 }
 
 pub struct Loader<S> {
@@ -30,27 +38,18 @@ impl<S: Shard> Loader<S> {
     /// # Errors
     /// See [`LoadError`].
     pub fn replay(&mut self, batch: Batch<'_>) -> Result<(), LoadError> {
-        let header = batch.header;
-        let transaction = header.producer_id().filter(|_| header.attributes.is_transactional());
-        let mut records = RecordReader::new(batch, DecompressionLimit::DEFAULT)?;
-        while let Some(view) = records.next_record()? {
-            let Some(key) = view.key else { continue };
-            if header.attributes.is_control() {
-                if let (Some(producer), Some(control @ (ControlType::Commit | ControlType::Abort))) =
-                    (transaction, ControlType::from_key(key))
-                {
-                    self.shard.replay_marker(producer, control == ControlType::Commit);
+        read_entries(batch, |entry| {
+            let replayed = match entry {
+                Entry::Marker(producer, commits) => {
+                    self.shard.replay_marker(producer, commits);
+                    return Ok(());
                 }
-                continue;
-            }
-            let (key, value) = (Bytes::copy_from_slice(key), view.value.map(Bytes::copy_from_slice));
-            let replayed = match transaction {
-                Some(producer) => self.shard.replay_transactional(producer, &Record { key, value })?,
-                None => self.shard.replay(&Record { key, value })?,
+                Entry::Record(Some(producer), record) => self.shard.replay_transactional(producer, &record)?,
+                Entry::Record(None, record) => self.shard.replay(&record)?,
             };
             self.replayed += u64::from(replayed == Replayed::Applied);
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// The number of records that were applied.
@@ -62,4 +61,29 @@ impl<S: Shard> Loader<S> {
     pub fn finish(self) -> Runner<S> {
         Runner { shard: self.shard }
     }
+}
+
+pub(crate) fn read_entries(
+    batch: Batch<'_>,
+    mut take: impl FnMut(Entry) -> Result<(), ReplayError>,
+) -> Result<(), LoadError> {
+    let header = batch.header;
+    let transaction = header.producer_id().filter(|_| header.attributes.is_transactional());
+    let mut records = RecordReader::new(batch, DecompressionLimit::DEFAULT)?;
+
+    while let Some(view) = records.next_record()? {
+        let Some(key) = view.key else { continue };
+        if !header.attributes.is_control() {
+            let record = Record {
+                key: Bytes::copy_from_slice(key),
+                value: view.value.map(Bytes::copy_from_slice),
+            };
+            take(Entry::Record(transaction, record))?;
+        } else if let (Some(producer), Some(control @ (ControlType::Commit | ControlType::Abort))) =
+            (transaction, ControlType::from_key(key))
+        {
+            take(Entry::Marker(producer, control == ControlType::Commit))?;
+        }
+    }
+    Ok(())
 }

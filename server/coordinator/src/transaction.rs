@@ -33,4 +33,5 @@ pub use end::STALE_CONNECTION;
 pub use init_producer::NEEDS_PRODUCER_ID;
 pub use markers::{Markers, is_marker_settled};
 pub use shard::TransactionShard;
+pub(crate) use state::committing_producer;
 pub use state::{Partitions, by_topic};

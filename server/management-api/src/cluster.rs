@@ -120,12 +120,15 @@ pub(crate) async fn status(
 )]
 pub(crate) async fn health(State(gateway): State<Gateway>) -> Result<Json<ClusterHealth>, Problem> {
     // A cluster that does not answer is the fault that matters most to a worker.
-    let faults = tokio::select! {
+    let state = tokio::select! {
         biased;
-        fault = gateway.plugins.disconnected() => vec![fault],
-        state = survey(&gateway) => monitor::health::faults(&state?),
+        fault = gateway.plugins.disconnected() => return Ok(Json(cluster_health(vec![fault]))),
+        state = survey(&gateway) => state?,
     };
-    Ok(Json(cluster_health(faults)))
+    Ok(Json(ClusterHealth {
+        backup_age_ms: state.backup_age_ms,
+        ..cluster_health(monitor::health::faults(&state))
+    }))
 }
 
 /// Asks with the node's rights. With those of the caller, the faults of topics that it may not describe would be missing.

@@ -3,6 +3,7 @@
 //! They run on [`gateway`]'s server. They mostly wait for other nodes, so a release build optimises them for size.
 
 mod accounts;
+mod backups;
 mod cluster;
 mod configs;
 mod connections;

@@ -8,7 +8,7 @@ use utoipa::OpenApi;
 use crate::accounts::{acls, client_quotas, login, tokens, users, whoami};
 use crate::reprocessing::{comparison, replay, rollback, shadow};
 use crate::{
-    cluster, configs, connections, group_reset, groups, memory_use, modules, pipelines, processor_logs,
+    backups, cluster, configs, connections, group_reset, groups, memory_use, modules, pipelines, processor_logs,
     processor_state, processor_status, processor_trial, processors, queues, rejections, replicas, sinks, sources,
     stats, topic_plugin_trial, topic_plugins, topic_usage, topics, transactions,
 };
@@ -35,6 +35,8 @@ gateway::documented_routes! {
     get "/api/v1/cluster/status" => cluster::status, Cluster(Describe);
     get "/api/v1/cluster/health" => cluster::health, Cluster(Describe);
     get "/api/v1/cluster/memory" => memory_use::describe, Cluster(Describe);
+    get "/api/v1/cluster/backups" => backups::list, Cluster(Describe);
+    post "/api/v1/cluster/backups" => backups::take, Cluster(Alter);
     get "/api/v1/cluster/voters" => cluster::voters, Cluster(Describe);
     put "/api/v1/cluster/voters/{node}" => cluster::add_voter, Cluster(Alter);
     delete "/api/v1/cluster/voters/{node}" => cluster::remove_voter, Cluster(Alter);

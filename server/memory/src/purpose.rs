@@ -5,6 +5,8 @@ use crate::{Account, Budget};
 /// Records on their way to readers can be read again, so more memory for them would only be taken from the page cache. The
 /// allocator also keeps as much again of their freed buffers, which many threads have filled.
 const READ_RECORDS_BYTES_MAX: usize = 64 << 20;
+/// Two of the largest pieces of the archive.
+const BACKUP_BYTES_MAX: usize = 128 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
@@ -20,10 +22,12 @@ pub enum Purpose {
     Caches,
     LookupTables,
     Plugins,
+    /// Records on their way to the archive.
+    Backups,
 }
 
 impl Purpose {
-    pub const ALL: [Purpose; 9] = [
+    pub const ALL: [Purpose; 10] = [
         Purpose::Connections,
         Purpose::KafkaRequests,
         Purpose::KafkaResponses,
@@ -33,6 +37,7 @@ impl Purpose {
         Purpose::Caches,
         Purpose::LookupTables,
         Purpose::Plugins,
+        Purpose::Backups,
     ];
 
     /// Its account in the budget of this process.
@@ -54,6 +59,7 @@ impl Purpose {
             Purpose::Caches => "caches",
             Purpose::LookupTables => "lookup_tables",
             Purpose::Plugins => "plugins",
+            Purpose::Backups => "backups",
         }
     }
 
@@ -62,6 +68,7 @@ impl Purpose {
         match self {
             Purpose::KafkaRequests | Purpose::HttpResponses => limit_bytes / 8,
             Purpose::KafkaResponses | Purpose::HttpReads => READ_RECORDS_BYTES_MAX.min(limit_bytes / 8),
+            Purpose::Backups => BACKUP_BYTES_MAX.min(limit_bytes / 8),
             // A table stays, so a script behind its lookup would wait forever if the table took all.
             Purpose::LookupTables => limit_bytes / 2,
             Purpose::Connections | Purpose::HttpBodies | Purpose::Caches | Purpose::Plugins => limit_bytes,

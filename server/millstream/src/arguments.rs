@@ -70,6 +70,9 @@ pub(crate) enum Verb {
     /// Inspect the cluster, move partitions, and manage brokers and voters.
     #[command(subcommand)]
     Cluster(ClusterVerb),
+    /// Back up the cluster to an archive, and restore it.
+    #[command(subcommand)]
+    Backup(BackupVerb),
     /// Show and change the configuration of topics, brokers and groups.
     #[command(subcommand)]
     Config(cli::config::Verb),
@@ -126,6 +129,13 @@ pub(crate) enum ClusterVerb {
     #[command(flatten)]
     Manage(cli::cluster::Verb),
     Recover(commands::recover::RecoverArgs),
+}
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum BackupVerb {
+    #[command(flatten)]
+    Manage(cli::backup::Verb),
+    Restore(commands::restore::RestoreArgs),
 }
 
 #[cfg(test)]

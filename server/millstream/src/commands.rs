@@ -2,4 +2,5 @@
 
 pub(crate) mod log;
 pub(crate) mod recover;
+pub(crate) mod restore;
 pub(crate) mod topic;

@@ -1,5 +1,6 @@
 //! Loads a node's configuration from its file, the environment and the command line.
 
+pub(crate) mod archive;
 pub(crate) mod connections;
 pub(crate) mod controller_port;
 mod placeholders;
@@ -31,7 +32,7 @@ const CONFIG_FILE_BYTES_MAX: u64 = 16 << 20;
 const DATA_ENDING: &str = ".millstream";
 
 /// The arguments of `serve`.
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(crate) struct ServeArgs {
     /// Properties file in the format of Kafka's server.properties. Without it, the node runs as a single broker and
     /// controller.

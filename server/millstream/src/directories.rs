@@ -16,6 +16,8 @@ use storage::transfer::unfinished_directory;
 use storage::{CheckpointError, LogDirectory, RealDisk};
 use tracing::error;
 
+use crate::commands::restore::check_no_unfinished_restore;
+
 /// The maximum attempts to generate a valid random id.
 const DRAWS_MAX: usize = 100;
 const METADATA_LOG: &str = "__cluster_metadata-0";
@@ -43,6 +45,7 @@ impl Directories {
         if !paths.contains(&metadata_directory) {
             paths.push(metadata_directory.clone());
         }
+        paths.iter().try_for_each(|path| check_no_unfinished_restore(path))?;
         check_not_zookeeper(&paths, &metadata_directory)?;
         check_metadata_location(&paths, &metadata_directory)?;
         let mut missing = Vec::new();

@@ -8,7 +8,7 @@ use clap::{CommandFactory, FromArgMatches};
 use cli::options::ClusterArgs;
 use cli::{Command, HttpError, output};
 
-use crate::arguments::{Cli, ClusterVerb, TopicVerb, Verb};
+use crate::arguments::{BackupVerb, Cli, ClusterVerb, TopicVerb, Verb};
 use crate::commands::topic::{consume, load, produce};
 use crate::{commands, serve};
 
@@ -53,8 +53,10 @@ fn command(cluster: &ClusterArgs, verb: Verb) -> anyhow::Result<()> {
             Verb::Topic(TopicVerb::Produce(args)) => return produce::run(cluster, args).await,
             Verb::Topic(TopicVerb::Consume(args)) => return consume::run(cluster, args).await,
             Verb::Cluster(ClusterVerb::Recover(args)) => return commands::recover::run(args).await,
+            Verb::Backup(BackupVerb::Restore(args)) => return commands::restore::run(args).await,
             Verb::Completions { shell } => return cli::completions::run(shell, Cli::command()),
             Verb::Man => return output::print_line(&cli::man::page(Cli::command())),
+            Verb::Backup(BackupVerb::Manage(verb)) => Command::Backup(verb, crate::config::archive::open_for_command),
             Verb::Topic(TopicVerb::Manage(verb)) => Command::Topic(verb),
             Verb::Cluster(ClusterVerb::Manage(verb)) => Command::Cluster(verb),
             Verb::Group(verb) => Command::Group(verb),

@@ -1,5 +1,6 @@
 //! Adapts the node's metrics and compaction progress for the gateway.
 
+mod backups;
 mod traffic;
 
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use gateway::{Compaction, Figure, Figures};
 use network::ListenerMetrics;
 use quorum::ControllerHandle;
 
+pub(crate) use backups::of_backups;
 pub(crate) use traffic::of_listener;
 
 /// Returns a function that samples the metrics of a node with the broker role.

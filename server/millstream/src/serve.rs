@@ -127,7 +127,7 @@ async fn serve(
     let Some((broker, prepared)) = node.run_until(joining, stage).await?.transpose()? else {
         return node.stop(None).await;
     };
-    let role = BrokerRole::serve(broker, prepared, quorum.clone(), &mut node.http);
+    let role = BrokerRole::serve(broker, prepared, quorum.clone(), &mut node.http)?;
     // The broker has caught up, so the image has the current value.
     warn_about_min_in_sync(&static_configs, &quorum.image());
     let catching_up = || awaited(&quorum, Some(role.broker.broker().as_ref()));
@@ -208,6 +208,7 @@ impl Node {
     async fn start(config: NodeConfig, authorizer: Authorizer) -> anyhow::Result<Option<(Self, Prepared)>> {
         let mut signals = StopSignals::install()?;
         let (settings, clock, incarnation_id) = (&config.settings, Clock::start(), draw()?);
+        let archive = crate::config::archive::of_node(&config.static_configs)?;
         let mut listeners = Listeners::bind(&config).await?;
         let advertised = listeners.advertised(settings)?;
         let (http_url, hosts) = (listeners.http_url(), allowed_hosts(settings, &advertised));
@@ -281,6 +282,7 @@ impl Node {
             node,
             Prepared {
                 config,
+                archive,
                 authorizer,
                 clock,
                 incarnation_id,

@@ -30,6 +30,7 @@ pub fn cluster_status(state: &ClusterState, with_partitions: bool) -> ClusterSta
         nodes: nodes.collect(),
         quorum: state.quorum.as_ref().map(quorum_status),
         faults: cluster_health(crate::health::faults(state)).faults,
+        backup_age_ms: state.backup_age_ms,
         topics: with_partitions.then(|| topics(state)),
     }
 }
@@ -162,6 +163,7 @@ pub fn cluster_health(faults: Vec<Fault>) -> ClusterHealth {
     ClusterHealth {
         healthy: faults.is_empty(),
         faults,
+        backup_age_ms: None,
     }
 }
 

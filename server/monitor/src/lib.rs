@@ -2,6 +2,7 @@
 //!
 //! [`health`] finds the faults in one state of the cluster, and [`moves`] plans from such a state where replicas should go.
 
+pub mod backups;
 pub mod cluster_documents;
 pub mod health;
 mod history_file;

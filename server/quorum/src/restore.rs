@@ -63,6 +63,15 @@ pub enum Error {
     Log(#[from] MetadataLogError),
 }
 
+/// The metadata of a backup point, as it was.
+///
+/// # Errors
+/// If the snapshot is invalid, or needs a later release.
+pub fn decode_snapshot(snapshot: &Bytes) -> Result<Image, Error> {
+    let contents = snapshot_file::decode(snapshot, SnapshotId::BOOTSTRAP)?;
+    Ok(image::replayed(contents.records)?)
+}
+
 impl Founding {
     /// # Errors
     /// If the snapshot is invalid, or needs a later release.

@@ -10,6 +10,7 @@
 mod following;
 mod holding;
 mod leading;
+mod restoring;
 mod torn_tail;
 mod transacting;
 mod upkeep;

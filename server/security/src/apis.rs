@@ -22,6 +22,7 @@ const SHARE_KEY: i8 = 2;
 /// Only the nodes fetch `__cluster_metadata`.
 const METADATA_TOPIC_ID: Uuid = Uuid::from_bytes(1u128.to_be_bytes());
 const CONSUMER_REPLICA_ID: i32 = -1;
+const RESTORE_FROM_KEY: &str = "millstream.restore.from";
 const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
 const DEAD_LETTER_COPY_KEY: &str = "errors.deadletterqueue.copy.record.enable";
 
@@ -79,7 +80,13 @@ fn rule(request: &Request, version: i16, needs: &mut Needs<'_>) -> Option<()> {
         Request::DescribeProducers(it) => it.topics.iter().for_each(|it| needs.right(Read, Topic(&it.name))),
         Request::DescribeTransactions(it) => it.transactional_ids.iter().for_each(|id| needs.right(Describe, TransactionalId(id))),
 
-        Request::CreateTopics(it) => it.topics.iter().for_each(|it| needs.right(Create, Topic(&it.name))),
+        Request::CreateTopics(it) => for topic in &it.topics {
+            needs.right(Create, Topic(&topic.name));
+            // The new topic can get the records of any other.
+            if topic.configs.iter().any(|config| &*config.name == RESTORE_FROM_KEY) {
+                needs.right(Alter, Cluster);
+            }
+        },
         Request::CreatePartitions(it) => it.topics.iter().for_each(|it| needs.right(Alter, Topic(&it.name))),
         Request::DeleteTopics(it) => {
             it.topic_names.iter().for_each(|name| needs.deletion(name, Uuid::ZERO));

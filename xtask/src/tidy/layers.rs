@@ -137,7 +137,10 @@ const LAYERS: &[Layer] = &[
             "registry",
         ],
     ),
-    shell("monitor", &["api", "balancer", "model", "deployment", "client"]),
+    shell(
+        "monitor",
+        &["api", "archive", "balancer", "model", "deployment", "client"],
+    ),
     shell(
         "gateway",
         &[
@@ -166,6 +169,7 @@ const LAYERS: &[Layer] = &[
         "management-api",
         &[
             "api",
+            "archive",
             "client",
             "deployment",
             "gateway",
@@ -189,6 +193,8 @@ const LAYERS: &[Layer] = &[
         "cli",
         &[
             "api",
+            "archive",
+            "bucket",
             "model",
             "plugin",
             "deployment",

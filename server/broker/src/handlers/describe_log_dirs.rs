@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use client::admin::{FAULTS_TAG, NodeReport};
+use client::admin::{BACKUP_AGE_TAG, FAULTS_TAG, NodeReport};
 use model::{ErrorCode, Fault, FaultCode, TopicPartition};
 use network::Answer;
 use protocol::Text;
@@ -19,6 +19,8 @@ use protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 
+use crate::archiver::restore_faults;
+use crate::components::Components;
 use crate::node::Broker;
 use crate::partitions::{DirectoryState, FutureState, Partition, shown};
 
@@ -26,12 +28,18 @@ pub(crate) const VERSIONS: RangeInclusive<i16> = 1..=5;
 
 /// Runs on the blocking pool because it queries the file systems.
 pub(crate) async fn handle(
-    broker: &Arc<Broker>,
+    components: &Components,
     report: &Mutex<NodeReport>,
     request: DescribeLogDirsRequest,
 ) -> Answer {
+    let broker = &components.broker;
     let wants_report = request.unknown_tagged_fields.get(NodeReport::TAG).is_some();
     let wants_faults = request.unknown_tagged_fields.get(FAULTS_TAG).is_some();
+    if wants_faults {
+        broker
+            .faults()
+            .set(FaultCode::RestoringTopic, restore_faults(components));
+    }
     let answering = broker.clone();
     let mut done = tokio::task::spawn_blocking(move || {
         if wants_faults {
@@ -48,6 +56,10 @@ pub(crate) async fn handle(
         }
         if wants_faults {
             fields.push(FAULTS_TAG, broker.faults().encode());
+            if let Some(age) = components.archiver().and_then(|archiver| archiver.age()) {
+                let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+                fields.push(BACKUP_AGE_TAG, age_ms.to_be_bytes().to_vec().into());
+            }
         }
     }
     // The node is shutting down.

@@ -5,6 +5,7 @@
 
 mod reading;
 mod replicating;
+mod restoring;
 mod wakeups;
 mod writing;
 
@@ -112,6 +113,7 @@ pub(crate) struct Partition {
     schema_validation: Mutex<[Option<SchemaValidation>; 2]>,
     /// Spares other topics the lock.
     validates_schemas: AtomicBool,
+    is_restoring: AtomicBool,
     appended_bytes: AtomicU64,
     pub(crate) traffic: Traffic,
     /// The partition was deleted, or the node is shutting down.
@@ -148,6 +150,7 @@ impl Partition {
             throttles: ArcSwap::default(),
             schema_validation: Mutex::default(),
             validates_schemas: AtomicBool::new(false),
+            is_restoring: AtomicBool::new(false),
             appended_bytes: AtomicU64::new(0),
             traffic: Traffic::default(),
             deleted: AtomicBool::new(false),

@@ -11,7 +11,7 @@ use monitor::cluster_documents::cluster_status;
 use serde_json::json;
 
 use crate::options::{OutputArgs, Session};
-use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, printable, tell};
+use crate::output::{Table, cell, counted, ignore_closed_pipe, print_json, print_line, printable, size, tell};
 
 /// The most partitions shown for one fault.
 const PARTITIONS_SHOWN_MAX: usize = 8;
@@ -48,16 +48,21 @@ pub(super) async fn health(session: &Session, output: OutputArgs) -> anyhow::Res
     let health = ClusterHealth {
         healthy: status.faults.is_empty(),
         faults: status.faults,
+        backup_age_ms: status.backup_age_ms,
     };
 
     // A closed pipe must not turn the exit code into success.
     ignore_closed_pipe(if output.is_json() {
         print_json(&json!(health))
     } else if health.healthy {
+        let backup = health
+            .backup_age_ms
+            .map(|age_ms| format!(", last backup point {} s ago", age_ms / 1000));
         print_line(&format!(
-            "healthy: {}, {}",
+            "healthy: {}, {}{}",
             counted(brokers.len(), "broker"),
-            counted(partitions, "partition")
+            counted(partitions, "partition"),
+            backup.unwrap_or_default()
         ))
     } else {
         health.faults.iter().try_for_each(print_fault)
@@ -235,12 +240,4 @@ pub(super) fn print_quorum(quorum: &QuorumStatus) -> anyhow::Result<()> {
         .column("LAG", |(member, _)| cell(member.lag))
         .column("LAST FETCH", |(member, _)| cell(member.since_fetch_ms.map(ago)))
         .print()
-}
-
-fn size(bytes: u64) -> String {
-    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
-    match units.into_iter().find(|(shift, _)| bytes >> shift > 0) {
-        Some((shift, unit)) => format!("{:.1} {unit}", bytes as f64 / 2_f64.powi(shift)),
-        None => format!("{bytes} B"),
-    }
 }

@@ -16,7 +16,7 @@ use super::probe::partition_from;
 
 const PARTITIONS_MAX: usize = 1000;
 /// The codes that a broker may report.
-const REPORTED_CODES: [FaultCode; 19] = [
+const REPORTED_CODES: [FaultCode; 23] = [
     FaultCode::OutdatedAcls,
     FaultCode::OfflineDirectory,
     FaultCode::FullDisk,
@@ -36,6 +36,10 @@ const REPORTED_CODES: [FaultCode; 19] = [
     FaultCode::InvalidConnections,
     FaultCode::SourceFailed,
     FaultCode::BalanceBlocked,
+    FaultCode::RestoringTopic,
+    FaultCode::ArchiveDamaged,
+    FaultCode::BackupOverdue,
+    FaultCode::ArchiveBehind,
 ];
 
 /// Kafka numbers its own tags from 0.

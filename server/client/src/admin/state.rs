@@ -29,6 +29,8 @@ pub struct ClusterState {
     pub partitions: BTreeMap<TopicPartition, PartitionState>,
     /// The faults that brokers have found on their own disks.
     pub reported_faults: Vec<Fault>,
+    /// The age of the newest complete backup point.
+    pub backup_age_ms: Option<u64>,
     /// The transactions that hold partitions back.
     pub open_transactions: Vec<OpenTransaction>,
     /// Whether all nodes are known to run Apache Kafka. A worker sets it.

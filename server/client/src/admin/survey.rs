@@ -16,6 +16,7 @@ use protocol::messages::metadata_request::MetadataRequest;
 use tokio::task::JoinSet;
 
 use super::answer_of;
+use super::backups::BACKUP_AGE_TAG;
 use super::balance::{BALANCE_KEYS, BalanceKeys};
 use super::configs::ConfigResource;
 use super::moves::{Move, moves_from};
@@ -377,6 +378,12 @@ fn add_reports(state: &mut ClusterState, reports: Vec<BrokerReport>) {
         let faults = response.unknown_tagged_fields.get(FAULTS_TAG);
         let faults = faults.and_then(|bytes| decode_faults(id, bytes));
         state.reported_faults.extend(faults.unwrap_or_default());
+
+        // The coordinator knows the newest point first.
+        let age = response.unknown_tagged_fields.get(BACKUP_AGE_TAG);
+        let age_ms = age.and_then(|bytes| Some(u64::from_be_bytes(bytes[..].try_into().ok()?)));
+        state.backup_age_ms = state.backup_age_ms.into_iter().chain(age_ms).min();
+
         let described = response.results.iter().map(|row| LogDirectory {
             path: row.log_dir.to_string(),
             offline: row.error_code != 0,

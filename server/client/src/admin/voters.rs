@@ -208,7 +208,8 @@ fn removal(quorum: &Quorum, id: BrokerId) -> Result<Request, Error> {
     }))
 }
 
-pub(super) fn quorum_request() -> Request {
+#[must_use]
+pub fn quorum_request() -> Request {
     let topic = TopicData {
         topic_name: METADATA_TOPIC.into(),
         partitions: vec![PartitionData::default()],

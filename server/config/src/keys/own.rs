@@ -1,12 +1,13 @@
 //! The keys that Apache Kafka lacks.
 //!
-//! Those of schema validation are set on a topic, and those of balancing can change for the whole cluster. The others are local
-//! to a node, so they cannot be set dynamically.
+//! Those of schema validation are set on a topic, and those of balancing and backups can change for the whole cluster. The others
+//! are local to a node, so they cannot be set dynamically.
 
+use crate::backup::ARCHIVE_RATE_KEY;
 use crate::balance::{BALANCE_MODE_KEY, FOUNDING_BALANCE_MODE_KEY};
 use crate::check::Check;
 use crate::definition::{KeyDefinition, boolean, int, list, long, password, same, string};
-use crate::topic_settings::RESTORED_AT_KEY;
+use crate::topic_settings::{RESTORE_FROM_KEY, RESTORED_AT_KEY};
 
 const BALANCE_MODES: &[&str] = &["off", "heal", "even"];
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
@@ -28,11 +29,78 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
             "When a record is acknowledged: after every in-sync replica has synced it to disk (fsync), or has it in \
              memory (replicated).",
         ),
+    string("millstream.archive.access.key.id")
+        .in_effect()
+        .doc("The id of the access key for the archive's bucket."),
+    long(ARCHIVE_RATE_KEY)
+        .default("104857600")
+        .at_least(1024)
+        .cluster_wide()
+        .in_effect()
+        .doc("The rate at which each broker uploads to the archive."),
+    string("millstream.archive.credentials")
+        .in_effect()
+        .doc("Where the credentials for the archive's bucket come from: its keys (static, the default), or a role (web_identity)."),
+    string("millstream.archive.endpoint")
+        .in_effect()
+        .doc("The address of the S3 server that has the archive, such as https://s3.example.com. The default is Amazon S3."),
+    string("millstream.archive.region")
+        .in_effect()
+        .doc("The region of the archive's bucket."),
+    string("millstream.archive.role.arn")
+        .in_effect()
+        .doc("The role that the broker assumes with web_identity."),
+    password("millstream.archive.secret.access.key")
+        .in_effect()
+        .doc("The secret of the access key for the archive's bucket."),
+    password("millstream.archive.session.token")
+        .in_effect()
+        .doc("The token that belongs to a temporary access key."),
+    string("millstream.archive.ssl.truststore.location")
+        .in_effect()
+        .doc("The certificates that sign that of the S3 server. The default is those of the system."),
+    password("millstream.archive.ssl.truststore.password")
+        .in_effect()
+        .doc("The password of millstream.archive.ssl.truststore.location."),
+    string("millstream.archive.sts.endpoint")
+        .in_effect()
+        .doc("The service that exchanges the token of web_identity for credentials. The default is Amazon's, in the region."),
+    string("millstream.archive.url").high().in_effect().doc(
+        "Where backups go: s3://BUCKET/FOLDER, or file:///PATH for a directory that all brokers share. Set the same value on \
+         every broker.",
+    ),
+    string("millstream.archive.web.identity.token.file")
+        .in_effect()
+        .doc("The file with the token for web_identity, such as that of a Kubernetes service account."),
     string("millstream.authorizer.mode")
         .default("enforce")
         .check(Check::OneOf(&["enforce", "audit"]))
         .in_effect()
         .doc("What the authorizer does with a request that the ACLs do not allow: refuse it (enforce), or record and allow it (audit)."),
+    boolean("millstream.backup.enable")
+        .default("true")
+        .cluster_wide()
+        .in_effect()
+        .doc("Whether a cluster with millstream.archive.url takes backup points. With false, it only reads its archive."),
+    long("millstream.backup.interval.ms")
+        .default("300000")
+        .at_least(100)
+        .cluster_wide()
+        .in_effect()
+        .doc("The time between two backup points."),
+    long("millstream.backup.retention.ms")
+        .default("604800000")
+        .at_least(1000)
+        .cluster_wide()
+        .in_effect()
+        .doc("How long backup points are kept. The newest complete one is always kept."),
+    long("millstream.backup.sweep.interval.ms")
+        .default("3600000")
+        .at_least(1000)
+        .cluster_wide()
+        .in_effect()
+        .internal()
+        .doc("The time between two sweeps of the archive, and between the older points that are kept. An upload may take half of it."),
     long("millstream.balance.bytes.per.second")
         .default("52428800")
         .at_least(1024)
@@ -222,6 +290,10 @@ pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
         .internal()
         .synonyms(&[same("millstream.produce.validation")])
         .doc("How produced batches are validated: header and checksum only (batch), or every record (records)."),
+    string(RESTORE_FROM_KEY).in_effect().internal().doc(
+        "Fills a new topic from a backup, given as POINT/TOPIC. It needs the right Alter on the cluster. The topic refuses clients \
+         until the cluster has removed the key.",
+    ),
     long(RESTORED_AT_KEY).at_least(0).in_effect().internal().doc(
         "When the topic was restored, in milliseconds since 1970. retention.ms counts from then for older records. A restore sets it.",
     ),

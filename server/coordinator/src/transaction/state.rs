@@ -79,6 +79,14 @@ pub(super) struct Local {
     pub(super) is_unstored: bool,
 }
 
+/// Returns the transactional id of a record, with its producer if a commit is decided and not complete. `None` for another record.
+pub(crate) fn committing_producer(record: &Record) -> Result<Option<(Text, Option<ProducerId>)>, ReplayError> {
+    Ok(Transaction::decode(record)?.ok().map(|(id, transaction)| {
+        let committing = transaction.filter(|transaction| transaction.status == Status::Prepared { commits: true });
+        (id, committing.map(|transaction| transaction.producer.id))
+    }))
+}
+
 impl Status {
     fn number(self) -> usize {
         let number = STATUSES.iter().position(|(status, _)| *status == self);

@@ -3,7 +3,9 @@
 //! Each resource changes atomically. Lists support append and subtract. While eligible leader replicas are enabled,
 //! `min.insync.replicas` must stay set for the cluster and cannot be set per broker (KIP-966).
 
-use config::{AlterError, BrokerConfigs, Change, Changed, Configs, Operation, Target, alter, replace};
+use config::{
+    AlterError, BrokerConfigs, Change, Changed, Configs, Operation, RESTORE_FROM_KEY, Target, alter, replace,
+};
 use model::ErrorCode;
 use protocol::Text;
 use protocol::internal_records::metadata::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
@@ -126,9 +128,28 @@ impl Controller {
                 value: config.value.as_deref(),
             });
         }
+        self.check_end_of_restore(&resource, &changes)?;
         self.alter_resource(resource, &|target, current, layers| {
             alter(target, current, &changes, layers)
         })
+    }
+
+    /// Without its key, a topic serves clients. The broker that has found it whole names its id in the deletion.
+    fn check_end_of_restore(&self, resource: &ConfigResource, changes: &[Change<'_>]) -> Result<(), Refusal> {
+        let deletion = changes
+            .iter()
+            .find(|change| change.name == RESTORE_FROM_KEY && change.operation == Operation::Delete);
+        let topic = self.image().topics.by_name(&resource.name);
+        let is_restoring = self.image().configs.get(resource, RESTORE_FROM_KEY).is_some();
+
+        match deletion.zip(topic) {
+            Some((deletion, topic)) if is_restoring && deletion.value != Some(&topic.id.to_string()) => {
+                let message =
+                    format!("{RESTORE_FROM_KEY} goes by itself when the topic is restored; delete the topic to cancel");
+                Err(Refusal::new(ErrorCode::InvalidConfig, message))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn alter_resource(&self, resource: ConfigResource, edit: &Edit<'_>) -> Decided {

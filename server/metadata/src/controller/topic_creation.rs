@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use config::{ConfigEntry, Configs, Described, check_topic, describe};
+use config::{ConfigEntry, Configs, Described, RESTORE_FROM_KEY, check_topic, describe};
 use model::{BrokerId, ErrorCode, TopicName, TopicNameError};
 use protocol::internal_records::metadata::{MetadataRecord, TopicRecord};
 use protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
@@ -14,6 +14,7 @@ use protocol::messages::create_topics_response::{CreatableTopicConfigs, Creatabl
 use super::partition_creation::placed;
 use super::{Controller, OpContext, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, check_batch, duplicates};
 use crate::image::ConfigResource;
+use crate::image::FeaturesImage;
 use crate::placement::UsableBroker;
 
 /// The name reserved for the metadata log.
@@ -198,7 +199,26 @@ impl Controller {
         let values: Configs = values.collect();
         let checked = check_topic(&values, &self.own_layers());
         checked.map_err(|error| Refusal::new(error.code(), error.to_string()))?;
+        if values.contains_key(RESTORE_FROM_KEY) {
+            self.check_restore(&topic.name)?;
+        }
         Ok(values)
+    }
+
+    /// A broker that does not know the key would serve the topic while it is incomplete.
+    fn check_restore(&self, name: &str) -> Result<(), Refusal> {
+        let mut brokers = self.image().cluster.brokers.values();
+        let message = match brokers.find(|broker| !broker.lists(FeaturesImage::PLUGIN)) {
+            Some(broker) => format!(
+                "Cannot restore a topic while broker {} runs Apache Kafka or a release before 0.4.0.",
+                broker.id
+            ),
+            None if name.starts_with("__") => {
+                "The name of a restored topic cannot begin with two underscores.".to_owned()
+            }
+            None => return Ok(()),
+        };
+        Err(Refusal::new(ErrorCode::InvalidConfig, message))
     }
 
     fn assignments(

@@ -3,9 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use anyhow::Context;
 use broker::{
-    BrokerDispatch, BrokerParts, Clock, ControllerClient, LeaderPlacement, LogDirectories, Registration, RunningBroker,
+    BackupParts, Backups, BrokerDispatch, BrokerParts, Clock, ControllerClient, LeaderPlacement, LogDirectories,
+    Registration, RunningBroker,
 };
+use bucket::Bucket;
 use client::Client;
 use gateway::GatewayParts;
 use metadata::image::FeaturesImage;
@@ -39,6 +42,7 @@ pub(super) const HISTORY_FILE: &str = "history.json.gz";
 /// What the node has prepared before its broker starts.
 pub(super) struct Prepared {
     pub(super) config: NodeConfig,
+    pub(super) archive: Option<Bucket>,
     pub(super) authorizer: Authorizer,
     pub(super) clock: Clock,
     pub(super) incarnation_id: Uuid,
@@ -54,6 +58,7 @@ pub(super) struct BrokerRole {
     processors: Runtime,
     audit: Option<AuditWriter>,
     balancing: JoinHandle<()>,
+    backups: Option<Backups>,
     open: RunningListeners,
 }
 
@@ -102,7 +107,17 @@ impl BrokerRole {
     }
 
     /// Serves Kafka clients and the HTTP API.
-    pub(super) fn serve(broker: RunningBroker, prepared: Prepared, quorum: ControllerHandle, http: &mut Http) -> Self {
+    pub(super) fn serve(
+        broker: RunningBroker,
+        prepared: Prepared,
+        quorum: ControllerHandle,
+        http: &mut Http,
+    ) -> anyhow::Result<Self> {
+        let backups = prepared
+            .archive
+            .map(|bucket| start_backups(&broker, bucket, quorum.clone()))
+            .transpose()?;
+        let of_backups = figures::of_backups(backups.as_ref());
         let (settings, data_directory) = (prepared.config.settings, prepared.config.data_directory);
         let allowed_hosts = allowed_hosts(&settings, &prepared.advertised);
         let protection = prepared.config.protection;
@@ -168,6 +183,7 @@ impl BrokerRole {
             figures: Arc::new(move || {
                 of_node()
                     .into_iter()
+                    .chain(of_backups())
                     .chain(protection.figures())
                     .chain(figures::quotas(&limited))
                     .collect()
@@ -183,18 +199,20 @@ impl BrokerRole {
         // The Kafka listeners open last, so that the validators and the HTTP API already work when a client connects.
         let open = RunningListeners::serve(prepared.listeners.broker, &broker_dispatch);
 
-        BrokerRole {
+        Ok(BrokerRole {
             broker,
             processors,
             audit,
             balancing,
+            backups,
             open,
-        }
+        })
     }
 
     /// Leaves the cluster and closes the logs. Returns the broker epoch.
     pub(super) async fn stop(mut self, http: &mut Http) -> anyhow::Result<i64> {
         self.balancing.abort();
+        drop(self.backups);
         self.processors.stop().await;
         // After the broker has left, its own write could find no leader.
         let audit = match self.audit {
@@ -210,6 +228,18 @@ impl BrokerRole {
         }
         Ok(closed?)
     }
+}
+
+fn start_backups(broker: &RunningBroker, bucket: Bucket, quorum: ControllerHandle) -> anyhow::Result<Backups> {
+    let parts = BackupParts {
+        bucket,
+        founding: Box::new(move || quorum.founding()),
+        encode_snapshot: |image| {
+            quorum::encode_snapshot(image, client::clock::now()).map_err(|error| error.to_string())
+        },
+        decode_snapshot: |snapshot| quorum::restore::decode_snapshot(snapshot).map_err(|error| error.to_string()),
+    };
+    Backups::start(broker.components(), parts).context("cannot start the threads for backups")
 }
 
 /// Returns the startup banner: the node's addresses and example HTTP commands to produce and read a record.

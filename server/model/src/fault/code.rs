@@ -42,6 +42,10 @@ fault_codes! {
     UnreachableBroker = "unreachable_broker";
     UnderReplicatedPartitions = "under_replicated_partitions";
     BalanceBlocked = "balance_blocked";
+    RestoringTopic = "restoring_topic";
+    ArchiveDamaged = "archive_damaged";
+    BackupOverdue = "backup_overdue";
+    ArchiveBehind = "archive_behind";
     LongTransaction = "long_transaction";
     ReplacedVoter = "replaced_voter";
     LaggingVoter = "lagging_voter";

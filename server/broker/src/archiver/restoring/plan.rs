@@ -1,0 +1,176 @@
+//! Finds a topic in the backup points, and tells a client how to create it again. The client does that with its own rights.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use archive::commands::{Response, RestorePlan, RestoreRequest};
+use archive::{At, ChoiceError, Contents, Point, TopicSource};
+use config::{RESTORE_FROM_KEY, RESTORED_AT_KEY};
+use coordinator::archived::TopicOffsets;
+use metadata::Image;
+use metadata::image::{ConfigResource, TopicImage, texts};
+use model::causes::describe;
+use model::{Timestamp, TopicName};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::source::{RestoreError, check_whole, logs_of};
+use crate::archiver::{Archiver, lock};
+use crate::internal_topics::OFFSETS_TOPIC;
+
+/// A further request displaces the oldest.
+const PLANS_MAX: usize = 16;
+/// How long a request waits for its plan. The client then asks again.
+const POLL_WAIT_MAX: Duration = Duration::from_secs(1);
+/// They describe a move or a restore of the original.
+const DROPPED_KEYS: [&str; 4] = [
+    "follower.replication.throttled.replicas",
+    "leader.replication.throttled.replicas",
+    RESTORE_FROM_KEY,
+    RESTORED_AT_KEY,
+];
+const MIN_IN_SYNC_KEY: &str = "min.insync.replicas";
+
+/// The latest requests, each with its answer once there is one.
+#[derive(Default)]
+pub(super) struct Plans(Mutex<VecDeque<(RestoreRequest, watch::Receiver<Option<Response>>)>>);
+
+impl Archiver {
+    pub(in crate::archiver) async fn answer_plan(self: &Arc<Self>, request: RestoreRequest) -> Response {
+        let mut answer = {
+            let mut plans = lock(&self.restores.plans.0);
+            let known = plans.iter().find(|(known, _)| *known == request);
+            known.map(|(_, answer)| answer.clone()).unwrap_or_else(|| {
+                let answer = self.start_plan(request.clone());
+                plans.truncate(PLANS_MAX - 1);
+                plans.push_front((request, answer.clone()));
+                answer
+            })
+        };
+
+        match timeout(POLL_WAIT_MAX, answer.wait_for(Option::is_some)).await {
+            Ok(Ok(over)) => over.clone().expect("it has waited for an answer"),
+            Ok(Err(_)) => Response::Refused("the search has died; the server log says why".to_owned()),
+            Err(_) => Response::Plan(None),
+        }
+    }
+
+    fn start_plan(self: &Arc<Self>, request: RestoreRequest) -> watch::Receiver<Option<Response>> {
+        let (sender, answer) = watch::channel(None);
+        let archiver = self.clone();
+        self.threads.spawn(async move {
+            let response = match archiver.plan(&request).await {
+                Ok(plan) => Response::Plan(Some(Box::new(plan))),
+                Err(error) => Response::Refused(describe(&error)),
+            };
+            sender.send_replace(Some(response));
+        });
+        answer
+    }
+
+    /// A deleted topic is missing from the newest points, so the search goes back until one has it.
+    async fn plan(&self, request: &RestoreRequest) -> Result<RestorePlan, RestoreError> {
+        let listing = self.list().await?;
+        let at = request
+            .point
+            .map(At::Point)
+            .or(request.time_ms.map(|ms| At::Time(Timestamp::from_millis(ms))));
+        archive::choose(&listing.points, at, true)?;
+
+        let mut passed_over: Option<ChoiceError> = None;
+        for point in listing
+            .points
+            .iter()
+            .rev()
+            .filter(|point| at.is_none_or(|at| at.admits(point.id)))
+        {
+            let source = TopicSource::new(point.id, request.topic.clone(), request.allows_partial)?;
+            let image = self.image_of(point).await?;
+            let Some(topic) = image.topics.by_name(request.topic.as_str()) else {
+                continue;
+            };
+            // A topic that was being restored lacks records.
+            if image
+                .configs
+                .get(&ConfigResource::topic(topic.name.as_str()), RESTORE_FROM_KEY)
+                .is_some()
+            {
+                continue;
+            }
+
+            match check_whole(&source, point) {
+                Ok(()) => return self.plan_from(request, (point, source), &image, topic).await,
+                Err(partial) => passed_over = passed_over.or(Some(partial)),
+            }
+        }
+        Err(passed_over.map_or_else(|| RestoreError::NoTopic(request.topic.clone()), RestoreError::from))
+    }
+
+    async fn image_of(&self, point: &Point) -> Result<Image, RestoreError> {
+        let snapshot = archive::read_metadata(&self.host, point).await?;
+        (self.decode_snapshot)(&snapshot).map_err(RestoreError::Metadata)
+    }
+
+    async fn plan_from(
+        &self,
+        request: &RestoreRequest,
+        (point, source): (&Point, TopicSource),
+        image: &Image,
+        topic: &TopicImage,
+    ) -> Result<RestorePlan, RestoreError> {
+        let contents = archive::read_contents(&self.host, point).await?;
+
+        // A partition that was moving has more replicas for a while, and the cluster may have shrunk since.
+        let replicas = topic
+            .partitions
+            .values()
+            .map(|partition| partition.replicas.len() - partition.adding_replicas.len());
+        let brokers = self.broker.view().image.cluster.brokers.len();
+        let replication_factor = replicas.max().unwrap_or(1).min(brokers).max(1);
+
+        let mut configs = texts(image.configs.of(&ConfigResource::topic(topic.name.as_str())));
+        configs.retain(|key, value| match key.as_str() {
+            MIN_IN_SYNC_KEY => value
+                .trim()
+                .parse()
+                .is_ok_and(|count: usize| count <= replication_factor),
+            key => !DROPPED_KEYS.contains(&key),
+        });
+        configs.insert(RESTORE_FROM_KEY.to_owned(), source.to_string());
+
+        let mut offsets = BTreeMap::new();
+        if request.wants_offsets {
+            offsets = self.group_offsets(&contents, &topic.name).await?;
+        }
+        Ok(RestorePlan {
+            point: point.id,
+            partitions: topic.partitions.len(),
+            replication_factor,
+            size_bytes: logs_of(&contents, topic.name.as_str())
+                .iter()
+                .map(|log| log.size_bytes())
+                .sum(),
+            configs,
+            offsets,
+        })
+    }
+
+    async fn group_offsets(
+        &self,
+        contents: &Contents,
+        topic: &TopicName,
+    ) -> Result<BTreeMap<String, Vec<(i32, i64)>>, RestoreError> {
+        let committing = self.committing_producers(contents).await?;
+        let mut groups: BTreeMap<String, Vec<(i32, i64)>> = BTreeMap::new();
+
+        for log in logs_of(contents, OFFSETS_TOPIC) {
+            let mut offsets = TopicOffsets::new(topic.as_str().into());
+            self.replay(log, |batch| offsets.replay(batch)).await?;
+            for (group, partition, offset) in offsets.finish(&committing) {
+                groups.entry(group.to_string()).or_default().push((partition, offset));
+            }
+        }
+        Ok(groups)
+    }
+}

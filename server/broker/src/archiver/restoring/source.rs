@@ -1,0 +1,107 @@
+//! Reads the point that a topic is restored from.
+
+use std::collections::BTreeSet;
+
+use archive::commands::RestoreProblem;
+use archive::{ArchivedLog, ChoiceError, Contents, Host, Point, ReadError, SourceError, StoreError, TopicSource};
+use coordinator::LoadError;
+use coordinator::archived::Commits;
+use model::causes::describe;
+use model::record_batch::{Batch, BatchError, Batches};
+use model::{ErrorCode, ProducerId, TopicName};
+
+use crate::archiver::Archiver;
+use crate::internal_topics::TRANSACTIONS_TOPIC;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RestoreError {
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    #[error(transparent)]
+    Choice(#[from] ChoiceError),
+    #[error("no backup point that fits has a topic {0}")]
+    NoTopic(TopicName),
+    #[error("the topic has {found} partitions, but the backup has {needed}")]
+    TooFewPartitions { found: usize, needed: usize },
+    #[error("the records of {0} begin at too high an offset for the restore of a single topic")]
+    FarStart(TopicName),
+    #[error("cannot read the metadata of the backup point: {0}")]
+    Metadata(String),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("cannot decode the archived records")]
+    Batch(#[from] BatchError),
+    #[error("cannot decode the archived offsets and transactions")]
+    Load(#[from] LoadError),
+    #[error("cannot write the log: {0}")]
+    Log(ErrorCode),
+}
+
+impl From<StoreError> for RestoreError {
+    fn from(error: StoreError) -> Self {
+        RestoreError::Read(error.into())
+    }
+}
+
+impl RestoreError {
+    pub(super) fn problem(&self) -> RestoreProblem {
+        RestoreProblem {
+            cause: describe(self),
+            is_lasting: !matches!(self, RestoreError::Read(ReadError::Store(_)) | RestoreError::Log(_)),
+        }
+    }
+}
+
+impl Archiver {
+    pub(super) async fn read_source(&self, source: &TopicSource) -> Result<Contents, RestoreError> {
+        let point = archive::read_point(&self.host, source.point).await?;
+        let point = point.ok_or(ChoiceError::Unknown(source.point))?;
+        check_whole(source, &point)?;
+        Ok(archive::read_contents(&self.host, &point).await?)
+    }
+
+    /// The producers whose commit was decided at the point. It has been acknowledged, so it counts although markers are missing.
+    pub(super) async fn committing_producers(&self, contents: &Contents) -> Result<BTreeSet<ProducerId>, RestoreError> {
+        let mut commits = Commits::default();
+        for log in logs_of(contents, TRANSACTIONS_TOPIC) {
+            self.replay(log, |batch| commits.replay(batch)).await?;
+        }
+        Ok(commits.into_producers())
+    }
+
+    pub(super) async fn replay(
+        &self,
+        log: &ArchivedLog,
+        mut take: impl FnMut(Batch<'_>) -> Result<(), LoadError>,
+    ) -> Result<(), RestoreError> {
+        for piece in &log.pieces {
+            let _permit = self
+                .host
+                .reserve(usize::try_from(piece.size_bytes).unwrap_or(usize::MAX))
+                .await;
+            let (records, _) = archive::restore_piece(&self.host, log.key(), piece).await?;
+            for batch in Batches::new(&records) {
+                take(batch?)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn check_whole(source: &TopicSource, point: &Point) -> Result<(), ChoiceError> {
+    source.gap_in(point).map_or(Ok(()), |gap| {
+        Err(ChoiceError::Partial {
+            point: point.id,
+            partition: gap.name().to_string(),
+            reason: gap.reason.clone(),
+        })
+    })
+}
+
+pub(super) fn logs_of<'a>(contents: &'a Contents, topic: &str) -> Vec<&'a ArchivedLog> {
+    contents
+        .logs
+        .values()
+        .filter(|log| log.topic.as_str() == topic)
+        .collect()
+}
