@@ -77,8 +77,9 @@ def verify_finds_a_missing_object_and_a_flipped_bit_and_the_next_point_is_whole(
     damaged = back_up(cluster)
 
     [lost], [flipped] = pieces_with(cluster, "value of lost"), pieces_with(cluster, "value of flipped")
+    kept, sound = lost.read_bytes(), flipped.read_bytes()
     lost.unlink()
-    content = bytearray(flipped.read_bytes())
+    content = bytearray(sound)
     content[-2] ^= 1
     flipped.write_bytes(content)
 
@@ -88,6 +89,14 @@ def verify_finds_a_missing_object_and_a_flipped_bit_and_the_next_point_is_whole(
     until(lambda: faults(cluster), "health reports the damage", lambda found: "archive_damaged" in found)
     equal("damaged", {point["id"]: point["state"] for point in points(cluster)}[damaged], "the state of the point")
 
+    flipped.write_bytes(sound)
+    lost.write_bytes(kept)
+    command(cluster, "backup", "verify")
+    until_equal({}, lambda: faults(cluster), "the faults after the repair")
+
+    lost.unlink()
+    flipped.write_bytes(content)
+    command(cluster, "backup", "verify", code=1)
     whole = back_up(cluster)
     contains(command(cluster, "backup", "verify", "--at", whole), "verified 1 backup point")
     equal(["value of flipped"], restored_values(cluster, "flipped"), "the records of the next point")

@@ -2,6 +2,7 @@
 
 import time
 
+from tests.cluster.processors import upload
 from tests.cluster.steps.admin import config_on
 from tests.cluster.steps.backups import archive_of, back_up, command, with_backups
 from tests.cluster.steps.errors import Error
@@ -10,6 +11,7 @@ from tests.cluster.steps.operator import Http
 from tests.cluster.steps.scenario import contains, equal, scenario
 from tests.cluster.steps.topic import Topic, batch, new_producer_id, numbered
 from tests.cluster.steps.transaction import V2, RawProducer
+from tests.cluster.validators import INVALID_RECORD
 from tests.harness import wire
 from tests.harness.cluster import until, until_equal
 
@@ -144,4 +146,31 @@ def a_restore_refuses_clients_until_it_is_whole_and_survives_its_leader(cluster,
         admin.delete(mistaken)
     wider = admin.create("wider", partitions=2, replication_factor=2, configs={"millstream.restore.from": f"{point}/orders"})
     equal([values, []], [wider.read(partition) for partition in (0, 1)], "the records of a topic with a further partition")
+
+    # A sweep may have missed the piece while it was away.
+    command(cluster, "backup", "verify")
     until_equal([], lambda: Http(cluster[1]).health()["faults"], "the faults")
+
+
+@scenario
+def a_restored_topic_has_its_validator_and_its_records_come_back_without_the_module(cluster, admin):
+    [node] = cluster.form(combined=1, settings=with_backups(cluster))
+    orders = admin.create("orders", partitions=1)
+    binding = {"validator": upload(cluster, "required-fields"), "config": {"fields": "id"}}
+    node.api("PUT", "topics/orders/plugins", binding)
+    orders.write('{"id":1}')
+    back_up(cluster)
+    admin.delete(orders)
+
+    command(cluster, "topic", "restore", "orders")
+    equal(binding, node.api("GET", "topics/orders/plugins"), "the plugins")
+    equal(INVALID_RECORD, orders.produce(node, batch("{}")), "the answer to an invalid record")
+
+    node.api("DELETE", "topics/orders/plugins")
+    node.api("DELETE", f"modules/{binding['validator']}")
+    command(cluster, "topic", "restore", "orders", "--as", "copy")
+    copy = Topic(cluster, "copy")
+    equal(['{"id":1}'], copy.read(), "the records")
+    assert copy.produce(node, batch("{}")), "a record is accepted without its validator"
+    node.api("DELETE", "topics/copy/plugins")
+    copy.write("{}")

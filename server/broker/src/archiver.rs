@@ -21,8 +21,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use archive::{Owner, OwnerError};
 use bucket::Bucket;
 use bytes::Bytes;
+use client::Boxed;
+use deployment::TopicPlugins;
 use metadata::Image;
-use model::Uuid;
+use model::{TopicName, Uuid};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 
@@ -41,6 +43,9 @@ pub(crate) use restoring::restore_faults;
 
 const THREADS: usize = 2;
 
+/// Gives a restored topic its plugins.
+type BindPlugins = Box<dyn Fn(TopicName, TopicPlugins) -> Boxed<'static, Result<(), String>> + Send + Sync>;
+
 /// What backups need from the rest of the node.
 pub struct BackupParts {
     pub bucket: Bucket,
@@ -48,6 +53,7 @@ pub struct BackupParts {
     pub founding: Box<dyn Fn() -> Option<(Uuid, Option<Uuid>)> + Send + Sync>,
     pub encode_snapshot: fn(&Image) -> Result<Bytes, String>,
     pub decode_snapshot: fn(&Bytes) -> Result<Image, String>,
+    pub bind_plugins: BindPlugins,
 }
 
 /// The running backups of a broker. They stop when this is dropped.
@@ -64,6 +70,7 @@ pub(crate) struct Archiver {
     founding: Box<dyn Fn() -> Option<(Uuid, Option<Uuid>)> + Send + Sync>,
     encode_snapshot: fn(&Image) -> Result<Bytes, String>,
     decode_snapshot: fn(&Bytes) -> Result<Image, String>,
+    bind_plugins: BindPlugins,
     threads: Handle,
     holding: Holding,
     uploads: Uploads,
@@ -98,6 +105,7 @@ impl Backups {
             founding: parts.founding,
             encode_snapshot: parts.encode_snapshot,
             decode_snapshot: parts.decode_snapshot,
+            bind_plugins: parts.bind_plugins,
             threads: threads.handle().clone(),
             restores: Restores::default(),
             holding: Holding::default(),

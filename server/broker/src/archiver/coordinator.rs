@@ -90,12 +90,16 @@ impl Term {
             listing.points.iter().any(|point| point.id == *id)
                 || listing.unreadable.iter().any(|(other, _)| other == id)
         };
+        self.keep_damaged(is_listed);
+        self.listing = Some(listing);
+    }
+
+    pub(super) fn keep_damaged(&mut self, is_kept: impl FnMut(&PointId) -> bool) {
         let had_damaged_points = !self.damaged_points.is_empty();
-        self.damaged_points.retain(is_listed);
+        self.damaged_points.retain(is_kept);
         if had_damaged_points && self.damaged_points.is_empty() {
             self.damage.clear();
         }
-        self.listing = Some(listing);
     }
 }
 

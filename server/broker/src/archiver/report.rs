@@ -127,6 +127,6 @@ fn damaged_fault(term: &Term) -> Option<Fault> {
         first.problem,
     );
     let remedy = "The brokers upload damaged records again, so new points are whole. `millstream backup list` marks the damaged ones, \
-                  and this fault ends when they have expired. Check that no lifecycle rule or program changes the archive.";
+                  and this fault ends when they have expired or pass `millstream backup verify`. Check that no lifecycle rule or program changes the archive.";
     Some(Fault::of_cluster(FaultCode::ArchiveDamaged, detail, remedy))
 }

@@ -104,6 +104,9 @@ impl Archiver {
         let found = archive::verify_archive(&self.host, point, &mut report).await;
         let mut found = found.map_err(|error| describe(&error))?;
 
+        // Somebody may have put the objects back.
+        self.coordinator
+            .with_term(|term| term.keep_damaged(|id| point.is_some_and(|verified| verified != *id)));
         self.note_damage(found.damage.clone(), found.damaged_points.clone());
         found.damage.truncate(SHOWN_DAMAGE_MAX);
         self.update_verification(id, |run| run.found = found);

@@ -113,11 +113,6 @@ impl BrokerRole {
         quorum: ControllerHandle,
         http: &mut Http,
     ) -> anyhow::Result<Self> {
-        let backups = prepared
-            .archive
-            .map(|bucket| start_backups(&broker, bucket, quorum.clone()))
-            .transpose()?;
-        let of_backups = figures::of_backups(backups.as_ref());
         let (settings, data_directory) = (prepared.config.settings, prepared.config.data_directory);
         let allowed_hosts = allowed_hosts(&settings, &prepared.advertised);
         let protection = prepared.config.protection;
@@ -147,6 +142,10 @@ impl BrokerRole {
             host,
             data_directory,
         });
+        let start_backups = |bucket| start_backups(&broker, bucket, quorum.clone(), &processors);
+        let backups = prepared.archive.map(start_backups).transpose()?;
+        let of_backups = figures::of_backups(backups.as_ref());
+
         let watched = Arc::downgrade(&processors.plugins());
         let (protected, id, clock) = (protection.clone(), settings.node_id, prepared.clock);
         let metadata = quorum.clone();
@@ -230,7 +229,13 @@ impl BrokerRole {
     }
 }
 
-fn start_backups(broker: &RunningBroker, bucket: Bucket, quorum: ControllerHandle) -> anyhow::Result<Backups> {
+fn start_backups(
+    broker: &RunningBroker,
+    bucket: Bucket,
+    quorum: ControllerHandle,
+    processors: &Runtime,
+) -> anyhow::Result<Backups> {
+    let plugins = processors.plugins();
     let parts = BackupParts {
         bucket,
         founding: Box::new(move || quorum.founding()),
@@ -238,6 +243,15 @@ fn start_backups(broker: &RunningBroker, bucket: Bucket, quorum: ControllerHandl
             quorum::encode_snapshot(image, client::clock::now()).map_err(|error| error.to_string())
         },
         decode_snapshot: |snapshot| quorum::restore::decode_snapshot(snapshot).map_err(|error| error.to_string()),
+        bind_plugins: Box::new(move |topic, restored| {
+            let plugins = plugins.clone();
+            Box::pin(async move {
+                plugins
+                    .bind_restored(&topic, &restored)
+                    .await
+                    .map_err(|error| error.to_string())
+            })
+        }),
     };
     Backups::start(broker.components(), parts).context("cannot start the threads for backups")
 }

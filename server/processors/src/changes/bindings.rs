@@ -40,6 +40,16 @@ impl Plugins {
         Ok(stored)
     }
 
+    /// Gives a restored topic the plugins of its original, unless it has some. A module that is gone must not hold up the records,
+    /// so nothing is checked.
+    pub async fn bind_restored(&self, topic: &TopicName, restored: &TopicPlugins) -> Result<(), Error> {
+        let mut writer = Writer::begin(self).await?;
+        if self.topic_plugins(topic).is_none() {
+            writer.write_topic_plugins(topic, Some(restored)).await?;
+        }
+        Ok(())
+    }
+
     pub async fn unbind(&self, topic: &TopicName) -> Result<(), Error> {
         let mut writer = Writer::begin(self).await?;
         if self.topic_plugins(topic).is_none() {

@@ -164,6 +164,9 @@ impl Archiver {
             if log.start > START_OFFSET_MAX {
                 return Err(RestoreError::FarStart(log.topic.clone()));
             }
+            if partition.index() == PartitionIndex::new(0) {
+                self.restore_plugins(filling, &partition, log).await?;
+            }
             self.copy_records(filling, &partition, epoch, log).await?;
             self.end_transactions(filling, &partition).await?;
             awaited(partition.wait_for_log(epoch)).await?;
@@ -179,6 +182,23 @@ impl Archiver {
 
         lock(&filling.done).insert(partition.index(), epoch);
         Ok(())
+    }
+
+    /// Without its validator, the topic would accept what the original has refused.
+    async fn restore_plugins(
+        &self,
+        filling: &Filling,
+        partition: &Partition,
+        log: &ArchivedLog,
+    ) -> Result<(), RestoreError> {
+        let contents = filling.contents.get().expect("the log has come from it");
+        let Some(mut plugins) = self.plugins_of(contents, log).await? else {
+            return Ok(());
+        };
+
+        plugins.topic_id = Some(filling.topic_id);
+        let bound = (self.bind_plugins)(partition.topic().clone(), plugins).await;
+        bound.map_err(RestoreError::Plugins)
     }
 
     async fn copy_records(

@@ -6,8 +6,10 @@ use archive::commands::RestoreProblem;
 use archive::{ArchivedLog, ChoiceError, Contents, Host, Point, ReadError, SourceError, StoreError, TopicSource};
 use coordinator::LoadError;
 use coordinator::archived::Commits;
+use deployment::TopicPlugins;
+use deployment::records::{DEPLOYMENTS_TOPIC, DeploymentsKey, decode_value, is_same_topic};
 use model::causes::describe;
-use model::record_batch::{Batch, BatchError, Batches};
+use model::record_batch::{Batch, BatchError, Batches, DecompressionLimit, RecordReader};
 use model::{ErrorCode, ProducerId, TopicName};
 
 use crate::archiver::Archiver;
@@ -33,6 +35,8 @@ pub(super) enum RestoreError {
     Batch(#[from] BatchError),
     #[error("cannot decode the archived offsets and transactions")]
     Load(#[from] LoadError),
+    #[error("cannot bind the plugins of the topic: {0}")]
+    Plugins(String),
     #[error("cannot write the log: {0}")]
     Log(ErrorCode),
 }
@@ -47,7 +51,10 @@ impl RestoreError {
     pub(super) fn problem(&self) -> RestoreProblem {
         RestoreProblem {
             cause: describe(self),
-            is_lasting: !matches!(self, RestoreError::Read(ReadError::Store(_)) | RestoreError::Log(_)),
+            is_lasting: !matches!(
+                self,
+                RestoreError::Read(ReadError::Store(_)) | RestoreError::Log(_) | RestoreError::Plugins(_)
+            ),
         }
     }
 }
@@ -67,6 +74,32 @@ impl Archiver {
             self.replay(log, |batch| commits.replay(batch)).await?;
         }
         Ok(commits.into_producers())
+    }
+
+    /// The validator, the serdes and the partitioner that the topic of `log` had at the point.
+    pub(super) async fn plugins_of(
+        &self,
+        contents: &Contents,
+        log: &ArchivedLog,
+    ) -> Result<Option<TopicPlugins>, RestoreError> {
+        let key = DeploymentsKey::Topic(log.topic.clone()).encode();
+        let mut value = None;
+        let mut take = |batch: Batch<'_>| {
+            let mut records = RecordReader::new(batch, DecompressionLimit::DEFAULT)?;
+            while let Some(record) = records.next_record()? {
+                if record.key == Some(&key) {
+                    value = record.value.map(<[u8]>::to_vec);
+                }
+            }
+            Ok(())
+        };
+        for deployments in logs_of(contents, DEPLOYMENTS_TOPIC) {
+            self.replay(deployments, &mut take).await?;
+        }
+
+        let bound = value.map(|value| decode_value::<TopicPlugins>(&value)).transpose();
+        let bound = bound.map_err(|error| RestoreError::Plugins(error.to_string()))?;
+        Ok(bound.filter(|bound| bound.topic_id.is_none_or(|id| is_same_topic(id, log.topic_id))))
     }
 
     pub(super) async fn replay(
