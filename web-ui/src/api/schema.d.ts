@@ -82,6 +82,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/cluster/backups": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the backup points */
+        get: operations["list_backups"];
+        put?: never;
+        /**
+         * Ask for a backup point now
+         * @description The point is taken after the response. It appears in the list when it is complete.
+         */
+        post: operations["take_backup"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/cluster/balance": {
         parameters: {
             query?: never;
@@ -2897,6 +2918,44 @@ export interface components {
             groups: number;
             processors: number;
         };
+        /** @description The committed state of the whole cluster at one instant. */
+        BackupPoint: {
+            /** @description For `--at` of the commands that restore. */
+            id: string;
+            partitions: number;
+            /**
+             * Format: int64
+             * @description The size of one replica of every partition. Points share most of their objects.
+             */
+            size_bytes: number;
+            /** @description `complete`, `partial` if some partitions were offline, or `damaged` if a check has found an object missing or changed. */
+            state: string;
+            /**
+             * Format: int64
+             * @description The point has all that was committed before this time, in milliseconds since 1970.
+             */
+            time_ms: number;
+            /** @description Internal topics count too. */
+            topics: number;
+        };
+        /** @description The archive of the cluster and its backup points. */
+        Backups: {
+            /**
+             * Format: int64
+             * @description The age of the newest point that is not partial.
+             */
+            age_ms: number | null;
+            /** @description Whether the cluster takes points. */
+            enabled: boolean;
+            /** @description Why the last attempt has not given a whole point. */
+            failure: string | null;
+            /** Format: int64 */
+            interval_ms: number | null;
+            /** @description The newest first. Null until the archive has been listed. */
+            points: components["schemas"]["BackupPoint"][] | null;
+            /** @description The value of `millstream.archive.url`. Null if the cluster has no archive. */
+            url: string | null;
+        };
         /** @description A request to even out the cluster. */
         BalanceCluster: {
             /**
@@ -3093,7 +3152,8 @@ export interface components {
              *     `under_replicated_partitions`, `balance_blocked`, `replaced_voter`, `lagging_voter`, `standalone_configuration`,
              *     `hanging_transaction`, `long_transaction`, `uncleanable_partitions`, `stray_partitions`, `unenforced_validator`,
              *     `unenforced_acls`, `outdated_acls`, `unauthorized_nodes`, `certificate`, `lost_schemas`, `stalled_queue`,
-             *     `ignored_remote_storage`, `invalid_connections`, `source_failed`, `processor_fault` or `worker_disconnected`.
+             *     `ignored_remote_storage`, `invalid_connections`, `source_failed`, `archive_damaged`, `backup_overdue`,
+             *     `archive_behind`, `restoring_topic`, `processor_fault` or `worker_disconnected`.
              */
             code: string;
             /** @description What is wrong, and why. */
@@ -3110,6 +3170,11 @@ export interface components {
         };
         /** @description The faults of the cluster, worst first. */
         ClusterHealth: {
+            /**
+             * Format: int64
+             * @description The age of the newest complete backup point, if there is one.
+             */
+            backup_age_ms?: number | null;
             faults: components["schemas"]["ClusterFault"][];
             /** @description True if there are no faults. */
             healthy: boolean;
@@ -3134,6 +3199,11 @@ export interface components {
         };
         /** @description The nodes of the cluster, its controller quorum and its faults. */
         ClusterStatus: {
+            /**
+             * Format: int64
+             * @description The age of the newest complete backup point, if there is one.
+             */
+            backup_age_ms?: number | null;
             cluster_id: string;
             faults: components["schemas"]["ClusterFault"][];
             /** @description The registered brokers and the voters, sorted by id. */
@@ -6935,6 +7005,64 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Cluster"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_backups: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The archive and its points, if the cluster has one */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    take_backup: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The points so far */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
                 };
             };
             /** @description The request failed */

@@ -3,6 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { isForbidden } from "../api/problem";
 import { PageHead } from "../parts/Head";
 import { Note, QueryState } from "../parts/Notice";
+import { Backups } from "./Backups";
 import { Balance } from "./Balance";
 import { BrokerTable } from "./BrokerTable";
 import { Faults } from "./Faults";
@@ -35,6 +36,7 @@ function Sections({ status, overview }: { status: ClusterStatus; overview: Overv
   const running = new Set(brokers.filter(isRunning).map(({ id }) => id));
   const topics = status.topics ?? [];
   const isWorker = useIsWorker();
+  const reported = status.faults.map(({ detail }) => detail);
   return (
     <>
       <Faults faults={status.faults} forecasts={overview?.faults.filter(({ code }) => code === "disk_filling") ?? []} />
@@ -42,8 +44,9 @@ function Sections({ status, overview }: { status: ClusterStatus; overview: Overv
       {brokers.length > 1 && !isWorker && <LeaderBalance topics={topics} running={running} hasQuorum={status.quorum !== null} />}
       <Quorum quorum={status.quorum} />
       <Memory />
-      {brokers.length > 1 && !isWorker && status.quorum !== null && <Balance reported={status.faults.map(({ detail }) => detail)} />}
+      {brokers.length > 1 && !isWorker && status.quorum !== null && <Balance reported={reported} />}
       <Reassignments topics={topics} />
+      {!isWorker && <Backups reported={reported} />}
       <Partitions topics={topics} brokers={brokers} running={running} />
     </>
   );

@@ -19,6 +19,7 @@ const PURPOSES: Record<string, string> = {
   caches: "Caches",
   lookup_tables: "Lookup tables",
   plugins: "Scripts and modules",
+  backups: "Backups",
 };
 
 export function Memory() {

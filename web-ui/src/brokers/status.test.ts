@@ -16,7 +16,7 @@ function status(nodes: ClusterNode[], ...severities: string[]): ClusterStatus {
 
 test("the headline counts brokers and names the worst condition", () => {
   const degraded = [node(1), node(2), node(3, "fenced")];
-  expect(headline(status([node(1)]))).toBe("1 broker is running. It holds the only copy of the data.");
+  expect(headline(status([node(1)]))).toBe("1 broker is running. It holds the only replica of each partition.");
   expect(headline(status([node(1), node(2), { ...node(3), broker: null }]))).toBe("2 brokers are running. The cluster is healthy.");
   expect(headline(status(degraded, "warning"))).toBe("2 of 3 brokers are running. 1 warning needs attention.");
   expect(headline(status(degraded, "critical", "warning"))).toContain("Some requests fail.");

@@ -47,7 +47,7 @@ export function headline({ nodes, quorum, faults }: ClusterStatus): string {
   if (critical.some(({ code }) => code !== "hanging_transaction")) return `${count} Some requests fail.`;
   if (critical.length > 0) return `${count} A hanging transaction blocks readers.`;
   if (faults.length > 0) return `${count} ${formatQuantity(faults.length, "warning needs", "warnings need")} attention.`;
-  return brokers.length === 1 ? `${count} It holds the only copy of the data.` : `${count} The cluster is healthy.`;
+  return brokers.length === 1 ? `${count} It holds the only replica of each partition.` : `${count} The cluster is healthy.`;
 }
 
 export function electionText(elections: Schemas["LeaderElection"][]): string {

@@ -51,7 +51,7 @@ function DeleteDialog({ topic, onClose }: { topic: string; onClose: () => void }
       onClose={onClose}
       details={<UsersNote usage={usage} />}
     >
-      This deletes <b>{topic}</b> and all its messages. It cannot be undone.
+      This deletes <b>{topic}</b> and all its messages. Only a backup can bring them back.
     </TypedConfirmation>
   );
 }

@@ -1,4 +1,8 @@
 // The UI on three nodes.
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { Api } from "../api.js";
 import { test } from "../fixtures.js";
 import { check, follow, VIEWPORTS } from "../journey.js";
@@ -60,5 +64,33 @@ test("a_killed_broker_is_shown_and_recovers", (browser) =>
     await balance.getByRole("button", { name: "Balance now" }).click();
     await balance.getByText(/\d+ moves started/).waitFor();
     await balance.getByText("No move would make the cluster more even.").waitFor();
+    await page.getByRole("region", { name: "Backups" }).getByText("To take backups, set millstream.archive.url").waitFor();
     await page.close();
   }, ["millstream.balance.max.disk.percent=100"]));
+
+test("backups_show_their_failure_and_take_a_point_on_request", async (browser) => {
+  const folder = mkdtempSync(join(tmpdir(), "millstream-backups-"));
+  const archive = join(folder, "archive");
+  const url = pathToFileURL(archive).href;
+
+  const body = async ({ base }) => {
+    browser.base = base;
+    const page = await browser.page("brokers");
+    const backups = page.getByRole("region", { name: "Backups" });
+    const points = backups.getByRole("row", { name: /complete/ });
+    await backups.getByText(`The archive is ${url}.`).waitFor();
+    await backups.getByText(`the directory ${archive} does not exist`).waitFor();
+
+    mkdirSync(archive);
+    await points.waitFor();
+    await backups.getByText(/The last complete point is .* old/).waitFor();
+    await backups.getByText("has failed").waitFor({ state: "detached" });
+
+    await backups.getByRole("button", { name: "Back up now" }).click();
+    await backups.getByText("A new point is complete.").waitFor();
+    await points.nth(1).waitFor();
+    await checkBothWidths(page, "backups", backups.getByRole("table"));
+    await page.close();
+  };
+  await withCluster(1, body, [`millstream.archive.url=${url}`]).finally(() => rmSync(folder, { recursive: true }));
+});

@@ -1,1 +1,0 @@
-import{$n as e,an as t}from"./shared-BA9n5bhY.js";import{o as n,p as r}from"./index-CzipRPeJ.js";function i({text:i}){let[a]=e();return t(r(n(i),a))}export{i as t};

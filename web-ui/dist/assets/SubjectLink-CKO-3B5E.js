@@ -1,1 +1,0 @@
-import{h as e,j as t}from"./libraries-C4tmFJX5.js";import{Ot as n,Wt as r}from"./shared-BA9n5bhY.js";var i=t();function a({subject:t,version:a,className:o=`wrap`}){let s=a===void 0?t:`${t}, version ${a}`;return!n().isServed||r.has(t)?s:(0,i.jsx)(e,{to:`/schemas/$subject`,params:{subject:t},search:{version:a},className:o,children:s})}export{a as t};
