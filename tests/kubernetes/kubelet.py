@@ -94,7 +94,7 @@ class Kubelet:
                 del self.containers[name]
             elif is_wanted:
                 self._fill_volumes(container.pod)
-                self._report(container, self.probe(container, "readinessProbe"))
+                self._report(container, self._is_ready(container))
             elif not container.is_stopping:
                 container.is_stopping, container.is_ready = True, False
                 self.stops.append((name, {other for other, running in self.containers.items() if running.is_ready}))
@@ -104,6 +104,14 @@ class Kubelet:
             if name not in self.containers and name not in self.held and not self.errors:
                 self.containers[name] = self._start(pod)
         self._write_hosts(self.list("services"))
+
+    def _is_ready(self, container):
+        if "readinessProbe" in container.spec:
+            return self.probe(container, "readinessProbe")
+        return self._initialized_file(container.pod).exists()
+
+    def _initialized_file(self, pod):
+        return self.directory / f"{pod['metadata']['uid']}.initialized"
 
     def probe(self, container, kind):
         get = container.spec[kind]["httpGet"]
@@ -177,9 +185,14 @@ class Kubelet:
             field = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
             values[variable["name"]] = {"metadata.name": name}[field] if field else expand(variable["value"], values)
         variables = [f"{key}={value}" for key, value in values.items()]
-        command = [*as_user(pod, variables), *(expand(word, values) for word in spec["command"] + spec["args"])]
 
-        script = f"{self._root_script(pod)}\nhostname {name}\nexec unshare --root=. --wd=/var/lib/millstream {shlex.join(command)}"
+        def command(container):
+            assert (container["env"], container["volumeMounts"]) == (spec["env"], spec["volumeMounts"]), "the containers must be alike"
+            words = [expand(word, values) for word in container["command"] + container["args"]]
+            return shlex.join(["unshare", "--root=.", "--wd=/var/lib/millstream", *as_user(pod, variables), *words])
+
+        lines = [self._root_script(pod), f"hostname {name}", *map(command, pod["spec"].get("initContainers", []))]
+        script = "\n".join([*lines, f"touch {self._initialized_file(pod)}", f"exec {command(spec)}"])
         with open(self.directory / f"{name}.log", "a") as log:
             enter = ["ip", "netns", "exec", network, "unshare", "--mount", "--uts"]
             process = subprocess.Popen([*enter, "sh", "-ec", script], stdin=subprocess.DEVNULL, stdout=log, stderr=log)

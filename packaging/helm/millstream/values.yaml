@@ -25,6 +25,29 @@ superUsers: []
 # A Secret with the key `connections.properties`, for sinks and sources. Its other keys are files in /etc/millstream/connections.
 connectionsSecret: ""
 
+# Where backups go.
+archive:
+  # s3://BUCKET/FOLDER
+  url: ""
+  # Such as https://s3.eu-west-1.amazonaws.com
+  endpoint: ""
+  region: ""
+  # A Secret with the keys `access.key.id` and `secret.access.key`.
+  existingSecret: ""
+  # Instead of that Secret, a role that the service account may assume.
+  webIdentity:
+    roleArn: ""
+    # Such as https://sts.eu-west-1.amazonaws.com
+    stsEndpoint: ""
+    audience: sts.amazonaws.com
+
+# With these, the pods only fill their empty volumes from a backup. Uninstall when all are ready, and install again without them.
+restore:
+  # The URL of the original's archive. It is read with the endpoint and the credentials of `archive`.
+  from: ""
+  # The id of a point, from `millstream backup list`.
+  at: ""
+
 storage:
   size: 100Gi
   # The default is the default class of the Kubernetes cluster.

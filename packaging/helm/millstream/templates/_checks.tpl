@@ -6,6 +6,20 @@
   {{- fail "set image.repository to the registry and name under which you have pushed Millstream's image" -}}
 {{- end -}}
 
+{{- $archive := $values.archive -}}
+{{- if or $archive.url $archive.endpoint $archive.region $archive.existingSecret $archive.webIdentity.roleArn -}}
+  {{- if eq $values.role "workers" }}{{ fail "workers take no backups, so archive must be empty" }}{{ end -}}
+  {{- if not (and $archive.url $archive.endpoint) }}{{ fail "an archive needs archive.url and archive.endpoint" }}{{ end -}}
+  {{- if eq (empty $archive.existingSecret) (empty $archive.webIdentity.roleArn) -}}
+    {{- fail "set either archive.existingSecret or archive.webIdentity.roleArn" -}}
+  {{- end -}}
+  {{- if and $archive.webIdentity.roleArn (not $archive.webIdentity.stsEndpoint) }}{{ fail "set archive.webIdentity.stsEndpoint" }}{{ end -}}
+{{- end -}}
+{{- if or $values.restore.from $values.restore.at -}}
+  {{- if not (and $values.restore.from $values.restore.at) }}{{ fail "a restore needs restore.from and restore.at, so that all nodes take the same point" }}{{ end -}}
+  {{- if or (not $archive.url) (eq $archive.url $values.restore.from) }}{{ fail "a restored cluster needs an archive of its own: set archive.url to a new URL" }}{{ end -}}
+{{- end -}}
+
 {{- if eq $values.role "workers" -}}
   {{- if not $values.workers.bootstrap }}{{ fail "set workers.bootstrap to the addresses of Kafka's brokers" }}{{ end -}}
   {{- if and $values.workers.httpLogins (not $values.workers.clientSecret) -}}
@@ -24,6 +38,9 @@
 {{- with lookup "apps/v1" "StatefulSet" .root.Release.Namespace (include "millstream.name" .root) -}}
   {{- $before := .metadata.annotations | default dict -}}
   {{- if ne (get $before "millstream/role") $values.role }}{{ fail "role cannot change: install another release" }}{{ end -}}
+  {{- if or $values.restore.from (hasKey $before "millstream/restore") -}}
+    {{- fail "a restore cannot begin, change or end with an upgrade: uninstall the release, which keeps its volumes, and install it again" -}}
+  {{- end -}}
   {{- if eq $values.role "cluster" -}}
     {{- if ne (get $before "millstream/controllers") (toString (int $values.controllers)) -}}
       {{- fail "controllers cannot change, because the cluster keeps the voters with which it was founded" -}}

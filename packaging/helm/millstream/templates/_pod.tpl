@@ -6,6 +6,7 @@
 {{- if $isCluster }}{{ $_ := set $secrets "admin" (include "millstream.adminSecret" .) }}{{ end -}}
 {{- if and (not $isCluster) .Values.workers.clientSecret }}{{ $_ := set $secrets "client" .Values.workers.clientSecret }}{{ end -}}
 {{- with .Values.connectionsSecret }}{{ $_ := set $secrets "connections" . }}{{ end -}}
+{{- with .Values.archive.existingSecret }}{{ $_ := set $secrets "archive" . }}{{ end -}}
 metadata:
   labels:
     {{- include "millstream.selector" . | nindent 4 }}
@@ -52,10 +53,26 @@ spec:
       whenUnsatisfiable: ScheduleAnyway
       labelSelector:
         matchLabels: {{- include "millstream.selector" . | nindent 10 }}
+  {{- $container := include "millstream.container" (dict "Values" .Values "Chart" .Chart "secrets" $secrets) }}
+  {{- if .Values.restore.from }}
+  # No node may start before all are restored: a restore is refused once the quorum runs.
+  initContainers:
+    - name: restore
+      command: [/usr/local/libexec/millstream]
+      args:
+        - backup
+        - restore
+        - --config=/etc/millstream/config/$(POD_NAME).properties
+        - {{ printf "--from=%s" .Values.restore.from | quote }}
+        - --at={{ .Values.restore.at }}
+      {{- $container | nindent 6 }}
+  {{- end }}
   containers:
     - name: millstream
-      image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      {{- if .Values.restore.from }}
+      command: [bash, -c]
+      args: ["trap 'kill $!; exit 0' TERM; sleep infinity & wait"]
+      {{- else }}
       # The image's entry point would put its open listeners over those of the file.
       command: [/usr/local/libexec/millstream]
       args:
@@ -70,34 +87,6 @@ spec:
         - {{ printf "--set=%s=%s" $key $value | replace "$" "$$" | toJson }}
         {{- end }}
         {{- end }}
-      env:
-        - name: POD_NAME
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.name
-        # These three also serve the commands of `kubectl exec`.
-        - name: MILLSTREAM_URL
-          value: https://localhost:8080
-        - name: MILLSTREAM_BOOTSTRAP
-          value: {{ ternary "localhost:9092" .Values.workers.bootstrap $isCluster | quote }}
-        {{- if $isCluster }}
-        - name: MILLSTREAM_COMMAND_CONFIG
-          value: /etc/millstream/admin/admin.properties
-        {{- else if .Values.workers.clientSecret }}
-        - name: MILLSTREAM_COMMAND_CONFIG
-          value: /etc/millstream/client/client.properties
-        {{- end }}
-        {{- with .Values.env }}{{ toYaml . | nindent 8 }}{{ end }}
-      ports:
-        - {name: https, containerPort: 8080}
-        {{- if $isCluster }}
-        - {name: clients, containerPort: 9092}
-        - {name: controller, containerPort: 9093}
-        - {name: nodes, containerPort: 9094}
-        {{- if .Values.external.addresses }}
-        - {name: external, containerPort: 9095}
-        {{- end }}
-        {{- end }}
       # A node answers this also while it recovers its logs, so it needs no startup probe.
       livenessProbe:
         httpGet: {path: /health/live, port: https, scheme: HTTPS}
@@ -110,20 +99,18 @@ spec:
         periodSeconds: 2
         timeoutSeconds: 5
         failureThreshold: 3
-      resources: {{ toJson .Values.resources }}
-      securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities:
-          drop: [ALL]
-      volumeMounts:
-        - {name: data, mountPath: /var/lib/millstream}
+      {{- end }}
+      ports:
+        - {name: https, containerPort: 8080}
         {{- if $isCluster }}
-        - {name: config, mountPath: /etc/millstream/config, readOnly: true}
+        - {name: clients, containerPort: 9092}
+        - {name: controller, containerPort: 9093}
+        - {name: nodes, containerPort: 9094}
+        {{- if .Values.external.addresses }}
+        - {name: external, containerPort: 9095}
         {{- end }}
-        {{- range $volume, $_ := $secrets }}
-        - {name: {{ $volume }}, mountPath: /etc/millstream/{{ $volume }}, readOnly: true}
         {{- end }}
+      {{- $container | nindent 6 }}
   volumes:
     {{- if $isCluster }}
     - name: config
@@ -136,4 +123,52 @@ spec:
         secretName: {{ quote $secret }}
         defaultMode: 0440
     {{- end }}
+    {{- if .Values.archive.webIdentity.roleArn }}
+    - name: identity
+      projected:
+        sources:
+          - serviceAccountToken: {path: token, audience: {{ quote .Values.archive.webIdentity.audience }}}
+    {{- end }}
+{{- end }}
+
+{{/* What a node's container shares with that of a restore. Takes the values, the chart and the mounted Secrets. */}}
+{{- define "millstream.container" -}}
+{{- $isCluster := eq .Values.role "cluster" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+env:
+  - name: POD_NAME
+    valueFrom:
+      fieldRef:
+        fieldPath: metadata.name
+  # These three also serve the commands of `kubectl exec`.
+  - name: MILLSTREAM_URL
+    value: https://localhost:8080
+  - name: MILLSTREAM_BOOTSTRAP
+    value: {{ ternary "localhost:9092" .Values.workers.bootstrap $isCluster | quote }}
+  {{- if $isCluster }}
+  - name: MILLSTREAM_COMMAND_CONFIG
+    value: /etc/millstream/admin/admin.properties
+  {{- else if .Values.workers.clientSecret }}
+  - name: MILLSTREAM_COMMAND_CONFIG
+    value: /etc/millstream/client/client.properties
+  {{- end }}
+  {{- with .Values.env }}{{ toYaml . | nindent 8 }}{{ end }}
+resources: {{ toJson .Values.resources }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+volumeMounts:
+  - {name: data, mountPath: /var/lib/millstream}
+  {{- if $isCluster }}
+  - {name: config, mountPath: /etc/millstream/config, readOnly: true}
+  {{- end }}
+  {{- range $volume, $_ := .secrets }}
+  - {name: {{ $volume }}, mountPath: /etc/millstream/{{ $volume }}, readOnly: true}
+  {{- end }}
+  {{- if .Values.archive.webIdentity.roleArn }}
+  - {name: identity, mountPath: /etc/millstream/identity, readOnly: true}
+  {{- end }}
 {{- end }}

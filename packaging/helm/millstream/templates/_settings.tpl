@@ -33,6 +33,28 @@
 {{- toJson $fixed -}}
 {{- end }}
 
+{{- define "millstream.archiveSettings" -}}
+{{- $archive := .Values.archive -}}
+{{- $keys := dict "url" $archive.url "endpoint" $archive.endpoint "region" $archive.region -}}
+{{- if $archive.existingSecret -}}
+  {{- range $key := list "access.key.id" "secret.access.key" -}}
+    {{- $_ := set $keys $key (printf "${directory:/etc/millstream/archive:%s}" $key) -}}
+  {{- end -}}
+{{- else if $archive.webIdentity.roleArn -}}
+  {{- $keys = merge $keys (dict
+    "credentials" "web_identity"
+    "role.arn" $archive.webIdentity.roleArn
+    "sts.endpoint" $archive.webIdentity.stsEndpoint
+    "web.identity.token.file" "/etc/millstream/identity/token"
+  ) -}}
+{{- end -}}
+{{- $settings := dict -}}
+{{- range $key, $value := $keys -}}
+  {{- if $value }}{{ $_ := set $settings (printf "millstream.archive.%s" $key) $value }}{{ end -}}
+{{- end -}}
+{{- toJson $settings -}}
+{{- end }}
+
 {{/* What all nodes of a cluster have in common. It does not depend on `replicas`, so that a new broker restarts no other. */}}
 {{- define "millstream.nodeSettings" -}}
 {{- $voters := list -}}
@@ -40,7 +62,7 @@
   {{- $voters = append $voters (printf "%d@%s-%d.%s:9093" $id (include "millstream.name" $) $id (include "millstream.podDomain" $)) -}}
 {{- end -}}
 {{- $superUsers := concat (list "User:admin" (printf "User:%s" .Values.tls.subject)) .Values.superUsers -}}
-{{- $fixed := merge (include "millstream.sharedSettings" . | fromJson) (dict
+{{- $fixed := merge (include "millstream.sharedSettings" . | fromJson) (include "millstream.archiveSettings" . | fromJson) (dict
   "controller.quorum.voters" (join "," $voters)
   "controller.listener.names" "CONTROLLER"
   "inter.broker.listener.name" "NODES"

@@ -11,6 +11,9 @@ metadata:
     millstream/role: {{ .Values.role }}
     millstream/controllers: {{ int .Values.controllers | quote }}
     millstream/pods: {{ sha256sum $pod | quote }}
+    {{- with .Values.restore.at }}
+    millstream/restore: {{ quote . }}
+    {{- end }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ int .Values.replicas }}
