@@ -78,6 +78,24 @@ groups:
           summary: "{{ $labels.instance }} cannot use its new key store or trust store"
           description: The server log says why. Correct the store before the node restarts.
 
+  # These fit the default millstream.backup.interval.ms. A cluster without an archive raises neither.
+  - name: millstream-backups
+    rules:
+      - alert: MillstreamBackupOverdue
+        expr: max by (job) (millstream_backup_age_seconds) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last complete backup point is {{ $value | humanizeDuration }} old"
+          description: "`millstream cluster health` names the cause."
+      - alert: MillstreamBackupMissing
+        expr: max by (job) (millstream_backup_age_seconds) < 0
+        for: 20m
+        labels: { severity: warning }
+        annotations:
+          summary: The archive has no complete backup point, or cannot be read
+          description: "`millstream cluster health` names the cause."
+
   - name: millstream-clients
     rules:
       - alert: MillstreamProduceErrors

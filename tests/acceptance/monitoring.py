@@ -270,6 +270,8 @@ def the_examples_and_the_manual_name_only_metrics_that_exist(node, prometheus):
     missing = {name for name in missing if not name.startswith("millstream_certificate_")}
     # Only a node with a sink or a source has these. tests/cluster/sinks.py and sources.py look for them.
     missing = {name for name in missing if not re.match("millstream_(sink|source|cluster_sink)_", name)}
+    # Only a broker with an archive has these. tests/clients/http/administration_cases.py looks for them.
+    missing = {name for name in missing if not re.match("millstream_(backup|archive)_", name)}
     assert not missing, missing
     for panel in json.loads(dashboard)["panels"]:
         for target in panel.get("targets", []):
