@@ -1,10 +1,16 @@
 """The routes that manage nodes, modules and processors. tests/cluster and tests/acceptance test these features in depth."""
 
+import pathlib
+import re
+import tempfile
+
 from tests.clients.http.api import TOPICS, call, case, own_node, read, topic, using, values, write
 from tests.clients.http.plugin_files import upload
 from tests.harness.cluster import COMBINED, Cluster, until, until_equal
+from tests.harness.server import ROOT
 
 CLUSTER = "/api/v1/cluster"
+BACKUPS = f"{CLUSTER}/backups"
 
 
 def get(path):
@@ -78,6 +84,38 @@ def a_second_node_joins_takes_a_partition_and_leaves():
         change("DELETE", "/brokers/2", ok=204)
         until_equal([1], lambda: [it["id"] for it in get(f"{CLUSTER}/status")["nodes"] if it.get("broker")], "the brokers")
         assert values(read(name)) == ["kept"]
+
+
+@case
+def a_backup_point_is_requested_and_listed():
+    with tempfile.TemporaryDirectory(prefix="millstream-archive-") as archive:
+        url = pathlib.Path(archive).as_uri()
+        with own_node({"millstream.archive.url": url}):
+            [first] = until(lambda: get(BACKUPS)["points"], "the first point is listed")
+            write(topic(partitions=2), [{"value": "kept"}])
+            assert call("POST", BACKUPS, {}, ok=202).json["points"] == [first]
+
+            backups = until(lambda: get(BACKUPS), "the second point is listed", lambda found: len(found["points"]) == 2)
+            newest, oldest = backups["points"]
+            assert (backups["url"], backups["enabled"], backups["interval_ms"], backups["failure"]) == (url, True, 300_000, None), backups
+            assert oldest == first and newest["time_ms"] > first["time_ms"] and backups["age_ms"] >= 0, backups
+            assert newest["state"] == "complete" and newest["partitions"] >= 2 and newest["size_bytes"] > first["size_bytes"], newest
+
+            documented = re.findall(r"`((?:backup|archive)_\w+)`", (ROOT / "docs/reference/metrics.md").read_text())
+            served = re.findall(r"(?m)^millstream_((?:backup|archive)_\w+)", call("GET", "/metrics", ok=200).body.decode())
+            assert served and set(served) == set(documented), served
+
+        with own_node({"millstream.archive.url": url, "millstream.backup.enable": "false"}):
+            until_equal([newest, oldest], lambda: get(BACKUPS)["points"], "the points that another cluster reads")
+            assert get(BACKUPS)["enabled"] is False
+            call("POST", BACKUPS, {}).problem(409, "backups_disabled")
+
+
+@case
+def a_node_without_an_archive_has_no_backups():
+    with own_node():
+        assert get(BACKUPS) == {"url": None, "enabled": False, "interval_ms": None, "age_ms": None, "failure": None, "points": None}
+        call("POST", BACKUPS, {}).problem(409, "backups_disabled")
 
 
 @case
