@@ -44,10 +44,12 @@ def a_deleted_topic_comes_back_with_its_offsets_and_configuration(cluster, admin
     back_up(cluster)
 
     contains(command(cluster, "topic", "restore", "events", code=1), "topic events exists", "--as")
-    contains(command(cluster, "topic", "restore", "unknown", code=1), "has a topic unknown")
+    contains(command(cluster, "topic", "restore", "unknown", code=1), "has no topic unknown")
     contains(command(cluster, "topic", "restore", "__consumer_offsets", "--as", "mine", code=1), "is internal")
     contains(command(cluster, "topic", "restore", "events", "--at", first, "--as", "earlier"), "restored topic earlier")
     equal(numbered(5)[2:], Topic(cluster, "earlier").read(), "the records of the first point")
+
+    contains(command(cluster, "topic", "restore", "events", "--at", "-5d", "--as", "old", code=1), "no backup point that early")
 
     # The newest point lacks the topics.
     admin.delete(events)
@@ -140,7 +142,7 @@ def a_restore_refuses_clients_until_it_is_whole_and_survives_its_leader(cluster,
     until(lambda: len({copy.stored_bytes(node) for node in cluster.nodes}) == 1, "the replicas are identical")
 
     # Any Kafka client can ask for a restore, and mistakes are named.
-    for name, source, cause in [("a", "yesterday", "must be POINT/TOPIC"), ("b", f"{point}/unknown", "has a topic unknown")]:
+    for name, source, cause in [("a", "yesterday", "must be POINT/TOPIC"), ("b", f"{point}/unknown", "has no topic unknown")]:
         mistaken = admin.create(name, partitions=1, replication_factor=1, configs={"millstream.restore.from": source})
         until(lambda: restoring(cluster), f"health says {cause}", lambda text, cause=cause: cause in text)
         admin.delete(mistaken)

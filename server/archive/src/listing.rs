@@ -1,7 +1,5 @@
 //! Finds the points of an archive, and chooses one.
 
-use std::str::FromStr;
-
 use model::{Timestamp, rfc3339};
 
 use crate::document;
@@ -133,15 +131,5 @@ impl At {
             At::Time(time) => point.time <= time,
             At::Point(id) => point == id,
         }
-    }
-}
-
-impl FromStr for At {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let time = || rfc3339::parse(text).and_then(Timestamp::from_wire).map(At::Time);
-        let at = text.parse().ok().map(At::Point).or_else(time);
-        at.ok_or("expected a time such as 2027-01-31T10:00:00Z, or the id of a point from `millstream backup list`")
     }
 }

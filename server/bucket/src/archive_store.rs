@@ -1,7 +1,7 @@
 //! A bucket as the store of an archive, which also replaces, lists and deletes objects.
 //!
 //! The first write is preceded by a check that the store honours both conditions. Reads and listings write nothing, so they work
-//! with credentials that may only read. They fail in a directory that does not exist, which the first write creates.
+//! with credentials that may only read. They fail in a directory that does not exist.
 
 use std::sync::atomic::Ordering;
 

@@ -170,7 +170,7 @@ fn if_there<T>(root: &Path, outcome: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == ErrorKind::NotFound && root.is_dir() => Ok(None),
         Err(error) if error.kind() == ErrorKind::NotFound => Err(io::Error::new(
             ErrorKind::NotFound,
-            format!("the directory {} does not exist", root.display()),
+            format!("the directory {} does not exist: create or mount it", root.display()),
         )),
         Err(error) => Err(error),
     }

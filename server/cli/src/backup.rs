@@ -5,16 +5,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use archive::commands::{Command, PointSummary, Status};
-use archive::{PointId, Verification};
+use archive::{At, PointId, Verification};
 use bucket::Bucket;
 use clap::{Args, Subcommand};
-use model::rfc3339;
+use model::{Timestamp, rfc3339};
 use monitor::backups::{backup_point, backups, send};
 use serde_json::json;
 use tokio::time::sleep;
 
 use crate::options::{ClusterArgs, OutputArgs, Session};
 use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, printable, size, tell};
+use crate::time::{TIME_FORMS, now_ms, time_ms};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -86,6 +87,18 @@ pub(crate) async fn run(options: &ClusterArgs, verb: Verb, open: OpenArchive) ->
             print_verification(&found, output)
         }
     }
+}
+
+/// Reads `--at` of a restore.
+///
+/// # Errors
+/// If it is neither a point nor a time.
+pub fn at_argument(text: &str) -> Result<At, String> {
+    let time = || time_ms(text, now_ms()).map(|millis| At::Time(Timestamp::from_millis(millis)));
+    let at = text.parse().ok().map(At::Point).or_else(time);
+    at.ok_or_else(|| {
+        format!("expected the id of a point from `millstream backup list`, or a time such as {TIME_FORMS}")
+    })
 }
 
 impl SourceArgs {

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use gateway::Gateway;
+use gateway::bodies::{SmallBody, expect_nothing};
 use gateway::problem::Problem;
 use gateway::routes::parameters::Caller;
 use monitor::backups::{BackupError, backups, send};
@@ -34,12 +35,15 @@ pub(crate) async fn list(State(gateway): State<Gateway>, Caller(context): Caller
     path = "/api/v1/cluster/backups",
     tag = "cluster",
     operation_id = "take_backup",
+    request_body(content = Option<serde_json::Value>, description = "An empty body or `{}`"),
     responses((status = 202, description = "The points so far", body = Backups))
 )]
 pub(crate) async fn take(
     State(gateway): State<Gateway>,
     Caller(context): Caller,
+    body: SmallBody,
 ) -> Result<(StatusCode, Json<Backups>), Problem> {
+    expect_nothing(&body)?;
     let status = send(&gateway.client, &context, Command::TakePoint { after_ms: None }).await;
     Ok((StatusCode::ACCEPTED, Json(backups(Some(&status.map_err(problem)?)))))
 }

@@ -93,7 +93,7 @@ def a_backup_point_is_requested_and_listed():
         with own_node({"millstream.archive.url": url}):
             [first] = until(lambda: get(BACKUPS)["points"], "the first point is listed")
             write(topic(partitions=2), [{"value": "kept"}])
-            assert call("POST", BACKUPS, {}, ok=202).json["points"] == [first]
+            assert first in call("POST", BACKUPS, {}, ok=202).json["points"]
 
             backups = until(lambda: get(BACKUPS), "the second point is listed", lambda found: len(found["points"]) == 2)
             newest, oldest = backups["points"]

@@ -72,7 +72,9 @@ impl Archiver {
                     (_, Some(failure)) if failure.is_lasting => true,
                     // A cluster that has been down has an old point, and takes the next in a moment.
                     (Some(age), failure) => age > limit && (has_waited || failure.is_some()),
-                    (None, _) => has_waited,
+                    // Settings that have never worked are reported soon, whatever the interval.
+                    (None, Some(_)) => now.since(term.began) > Schedule::overdue_after(Duration::ZERO),
+                    (None, None) => has_waited,
                 };
                 let cause = term
                     .failure

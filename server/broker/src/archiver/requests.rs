@@ -91,7 +91,9 @@ impl Archiver {
     async fn obey(self: &Arc<Self>, command: Command) -> Response {
         let done = match command {
             Command::Status => Ok(()),
-            Command::TakePoint { .. } if !self.is_enabled() => Err("millstream.backup.enable is false".to_owned()),
+            Command::TakePoint { .. } if !self.is_enabled() => {
+                Err("the cluster takes no backup points, because millstream.backup.enable is false".to_owned())
+            }
             Command::TakePoint { after_ms } => {
                 self.want_point(after_ms.map(Timestamp::from_millis)).await;
                 Ok(())

@@ -195,7 +195,15 @@ pub(crate) fn restore_faults(components: &Components) -> Vec<Fault> {
             partitions[0].topic(),
             broker.id()
         );
-        let remedy = "Wait, or delete the topic to cancel the restore.";
+        let is_stuck = progress.is_none()
+            || own
+                .and_then(|own| own.problem.as_ref())
+                .is_some_and(|problem| problem.is_lasting);
+        let remedy = if is_stuck {
+            "Remove that cause, or delete the topic to cancel the restore."
+        } else {
+            "Wait, or delete the topic to cancel the restore."
+        };
         Fault::of_cluster(FaultCode::RestoringTopic, detail, remedy)
             .affecting(partitions.iter().map(|partition| partition.topic_partition()).collect())
     };

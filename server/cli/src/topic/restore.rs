@@ -13,7 +13,7 @@ use model::{ErrorCode, GroupId, Offset, PartitionIndex, TopicId, TopicName, rfc3
 use monitor::backups::{plan_restore, send};
 use tokio::time::sleep;
 
-use crate::backup::Progress;
+use crate::backup::{Progress, at_argument};
 use crate::config::topic_name;
 use crate::options::Session;
 use crate::output::{counted, print_line, printable, size, tell};
@@ -36,7 +36,7 @@ pub struct RestoreArgs {
     #[arg(value_parser = topic_name)]
     topic: TopicName,
     /// Id of a backup point, or a time for the last point before it. Default: the newest point that has the topic.
-    #[arg(long, value_name = "TIME_OR_POINT")]
+    #[arg(long, value_name = "TIME_OR_POINT", value_parser = at_argument, allow_hyphen_values = true)]
     at: Option<At>,
     /// Give the restored topic this name.
     #[arg(long = "as", value_name = "NAME", value_parser = topic_name)]
@@ -161,7 +161,11 @@ async fn await_restore(
         match is_open(session, name, id).await {
             Ok(Some(true)) => return Ok(()),
             Ok(Some(false)) => {}
-            Err(error) if error.code() != ErrorCode::UnknownTopicOrPartition => return Err(error.into()),
+            Err(error) if error.code() != ErrorCode::UnknownTopicOrPartition => {
+                return Err(error).with_context(|| {
+                    format!("topic {name} is created and the brokers restore it, but this command cannot follow that")
+                });
+            }
             _ => bail!("topic {name} was deleted before it was restored"),
         }
 

@@ -43,10 +43,10 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .doc("Where the credentials for the archive's bucket come from: its keys (static, the default), or a role (web_identity)."),
     string("millstream.archive.endpoint")
         .in_effect()
-        .doc("The address of the S3 server that has the archive, such as https://s3.example.com. The default is Amazon S3."),
+        .doc("The address of the S3 server that has the archive, such as https://s3.eu-west-1.amazonaws.com."),
     string("millstream.archive.region")
         .in_effect()
-        .doc("The region of the archive's bucket."),
+        .doc("The region of the archive's bucket. The default is us-east-1."),
     string("millstream.archive.role.arn")
         .in_effect()
         .doc("The role that the broker assumes with web_identity."),
@@ -64,7 +64,7 @@ pub(super) const BROKER_KEYS: &[KeyDefinition] = &[
         .doc("The password of millstream.archive.ssl.truststore.location."),
     string("millstream.archive.sts.endpoint")
         .in_effect()
-        .doc("The service that exchanges the token of web_identity for credentials. The default is Amazon's, in the region."),
+        .doc("The service that exchanges the token of web_identity for credentials, such as https://sts.amazonaws.com."),
     string("millstream.archive.url").high().in_effect().doc(
         "Where backups go: s3://BUCKET/FOLDER, or file:///PATH for a directory that all brokers share. Set the same value on \
          every broker.",

@@ -57,7 +57,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "URL")]
     from: String,
     /// Id of a backup point, or a time for the last point before it. Default: the newest point.
-    #[arg(long, value_name = "TIME_OR_POINT")]
+    #[arg(long, value_name = "TIME_OR_POINT", value_parser = cli::backup::at_argument, allow_hyphen_values = true)]
     at: Option<At>,
     /// Put every partition on this node, as a cluster of its own.
     #[arg(long)]

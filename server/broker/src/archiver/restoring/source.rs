@@ -21,9 +21,9 @@ pub(super) enum RestoreError {
     Source(#[from] SourceError),
     #[error(transparent)]
     Choice(#[from] ChoiceError),
-    #[error("no backup point that fits has a topic {0}")]
+    #[error("the backup has no topic {0}")]
     NoTopic(TopicName),
-    #[error("the topic has {found} partitions, but the backup has {needed}")]
+    #[error("the topic needs the {needed} partitions that the backup has, and it has {found}")]
     TooFewPartitions { found: usize, needed: usize },
     #[error("the records of {0} begin at too high an offset for the restore of a single topic")]
     FarStart(TopicName),

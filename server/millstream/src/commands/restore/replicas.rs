@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
 use archive::{ArchivedLog, PartitionKey};
-use cli::output::{counted, tell};
+use cli::output::{counted, size, tell};
 use client::clock::now;
 use config::{BrokerSettings, TopicSettings};
 use deployment::ProcessorName;
@@ -122,8 +122,8 @@ impl Download {
         let total_bytes = self.replicas.iter().map(Replica::size_bytes).sum::<u64>();
         let jobs = place(self.replicas, target)?;
         tell(&format!(
-            "downloading {} MiB for {}",
-            total_bytes.div_ceil(1 << 20),
+            "downloading {} for {}",
+            size(total_bytes),
             counted(jobs.len(), "replica")
         ));
 
