@@ -4,7 +4,7 @@ import bisect
 import collections
 import dataclasses
 
-from tests.chaos import group_checkers, sink_checkers, transaction_checkers
+from tests.chaos import backup_checkers, group_checkers, sink_checkers, transaction_checkers
 
 METADATA_LOG = "__cluster_metadata-0"
 
@@ -33,6 +33,8 @@ class Evidence:
     dead_letters: list | None = None
     # None without `--sinks`, or if the run ended early.
     delivered: sink_checkers.Delivered | None = None
+    # None without `--backups`, or if the run ended early.
+    backups: backup_checkers.Backups | None = None
 
     def of_kind(self, *kinds):
         return (event for event in self.events if event["kind"] in kinds)
@@ -189,6 +191,19 @@ def recovery_is_within_the_bound(evidence):
             yield f"fault {number} ({kind}): unavailable for {seconds:.2f} s after healing"
 
 
+# The checker of the original → the one that applies it to each restored copy.
+RESTORED = {
+    checker: backup_checkers.in_every_copy(checker)
+    for checker in (
+        no_node_panics_or_exits, nothing_is_lost, each_offset_has_one_value, no_id_has_two_schemas, no_schema_version_is_lost,
+        transaction_checkers.nothing_aborted_is_read, transaction_checkers.no_committed_record_is_lost,
+        transaction_checkers.no_transaction_is_torn, transaction_checkers.no_committed_record_is_repeated,
+        transaction_checkers.each_payment_is_copied_once, transaction_checkers.each_order_is_rekeyed_once,
+        transaction_checkers.counts_are_exact,
+    )
+}  # fmt: skip
+
+
 def applicable(evidence):
     """The checkers that have the evidence they need."""
     found = [no_node_panics_or_exits, clients_see_no_errors, each_offset_has_one_value, no_id_has_two_schemas]
@@ -202,4 +217,6 @@ def applicable(evidence):
         found.append(replicas_are_identical)
     if evidence.available_within is not None:
         found.append(recovery_is_within_the_bound)
+    if evidence.backups is not None and evidence.committed is not None:
+        found += [*RESTORED.values(), *backup_checkers.OWN]
     return found + transaction_checkers.applicable(evidence) + group_checkers.applicable(evidence) + sink_checkers.applicable(evidence)

@@ -107,18 +107,24 @@ class CommittedReader(Actor):
     continues at the same positions.
     """
 
-    def __init__(self, name, history, keep):
+    def __init__(self, name, history, keep, bootstrap=BOOTSTRAP):
         super().__init__(name, history)
         # Topic → the number of records.
         self.counts = collections.Counter()
         # (topic, partition) → the last stable offset that the reader has reached most recently.
         self.ends = {}
-        self._keep = keep
+        self._keep, self._servers = keep, bootstrap
         self._positions = dict.fromkeys(pipeline.KEYS, 0)
         self._connect()
 
+    def missing_results(self):
+        counts = self.counts
+        pairs = pipeline.DERIVED.items()
+        return [f"{topic} has {counts[topic]} of {counts[source]} records" for topic, source in pairs if counts[topic] < counts[source]]
+
     def _connect(self):
         settings = {
+            "bootstrap.servers": self._servers,
             "group.id": self.name,
             "client.id": self.name,
             "isolation.level": "read_committed",

@@ -7,11 +7,11 @@ import random
 import struct
 import time
 
-from tests.chaos import checkers, faults, groups, pipeline, probes, processors, protection, registrations, sinks, writers
-from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, TOPIC, Connection, accepted
+from tests.chaos import backup_checkers, backups, checkers, copies, faults, groups, pipeline, probes, processors, protection, registrations, sinks, writers
+from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, TOPIC, Connection, accepted
 from tests.chaos.consumers import CLIENT_SETTINGS, CommittedReader, Member
 from tests.chaos.history import History
-from tests.chaos.machines import CONTROLLER_PORT, NODE_IDS, Machine
+from tests.chaos.machines import CONTROLLER_PORT, NODE_IDS, Machine, address
 from tests.chaos.probes import COORDINATORS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from tests.chaos.producers import Producer
 from tests.harness import server as harness
@@ -52,12 +52,17 @@ class Experiment:
         self.options = options
         self.history = history = History(output / "history.jsonl")
         self.evidence = checkers.Evidence(history, available_within=options.available_within)
-        disk_bytes = DISK_BYTES + DISK_BYTES_PER_SECOND * options.seconds
+        self.output = output
+        self.disk_bytes = disk_bytes = DISK_BYTES + DISK_BYTES_PER_SECOND * options.seconds
         self.view = view = probes.View(history)
         self.groups = groups.Groups(history, view, output) if options.all_groups else None
         self.replicated = list(REPLICATED)
         self.sinks = sinks.Sinks(history, output, options.seed) if options.sinks else None
         shared = SETTINGS | (groups.SETTINGS if self.groups else {}) | (sinks.SETTINGS if self.sinks else {})
+        self.archive = backups.Archive(history, output, options.seed, options.seconds) if options.backups else None
+        self.operators = [backups.Operator(history, self.groups)] if self.archive else []
+        shared |= self.archive.settings if self.archive else {}
+        self.copy_settings = shared | options.settings
         settings, self.stranger = dict.fromkeys(NODE_IDS, shared), None
         if options.secure:
             protection.issue_certificates()
@@ -81,7 +86,7 @@ class Experiment:
 
     @property
     def clients(self):
-        writing = *self.producers, *self.writers, self.copier, *self.registrars
+        writing = *self.producers, *self.writers, self.copier, *self.registrars, *self.operators
         return *self.probes, self.inspector, *writing, *self.members, self.reader
 
     def run(self):
@@ -90,15 +95,23 @@ class Experiment:
             self._form()
             self._start_clients()
             self._inject_faults()
+            if self.archive:
+                self._restore_beside()
             self._drain()
+            if self.archive:
+                self._restore_after_disaster()
         finally:
-            for actor in filter(None, (*self.watchers, *self.clients, self.stranger, self.groups, self.sinks)):
+            for actor in filter(None, (*self.watchers, *self.clients, self.stranger, self.groups, self.sinks, self.archive)):
                 actor.stopping = True
             for machine in self.machines:
                 machine.kill()
                 self.evidence.exits[machine.id] = machine.exits
                 with contextlib.suppress(FileNotFoundError):
                     self.evidence.output[machine.id] = machine.log_file.read_text(errors="replace").splitlines()
+            if self.evidence.backups:
+                events = backup_checkers.condensed(self.history)
+                for copy in self.evidence.backups.copies:
+                    copy.evidence.events = backup_checkers.events_of(copy, events)
 
     def _wait(self, what, obstacles):
         """Polls until `obstacles` returns none. A failed request is an obstacle."""
@@ -119,6 +132,8 @@ class Experiment:
     def _form(self):
         if self.sinks:
             self.sinks.start_servers()
+        if self.archive:
+            self.archive.start_server()
         for machine in self.machines:
             machine.boot()
             machine.start()
@@ -184,6 +199,9 @@ class Experiment:
         everyone = *self.writers, self.copier
         self._wait("every ending is tried", lambda: {it.name: set(it.untried) for it in everyone if it.untried})
         self._settle()
+        if self.archive:
+            self._wait("the first point is taken", lambda: not backups.answer("backup", "now"))
+            self.archive.start()
 
     def _seen(self, topic, partition, record):
         self.history.add("seen", topic=topic, partition=partition, **record._asdict())
@@ -274,12 +292,66 @@ class Experiment:
                     found.append(f"node {node_id} lists {in_sync.get(key)} for {key}")
         return found
 
+    def _restore_beside(self):
+        """The original keeps its load, and goes on with its backups."""
+        self._wait("the archive is healed", self.archive.unhealed)
+        self._settle()
+        taken = []
+        self._wait("a point is taken after the faults", lambda: taken.append(backups.answer("backup", "now")))
+
+        self.evidence.backups = found = backup_checkers.Backups()
+        with self.archive.recorded(found.requests) as endpoint:
+            self._restore(taken[0], copies.BESIDE, {"millstream.archive.endpoint": endpoint})
+
+    def _restore_after_disaster(self):
+        found = self.evidence.backups
+        found.verifications.append(backups.command("backup", "verify"))
+        self.history.say(f"{found.verifications[-1][1].strip()}; all disks are deleted")
+        for watcher in self.watchers:
+            watcher.stopping = True
+        for machine in self.machines:
+            machine.kill()
+            machine.disk.destroy()
+        found.verifications.append(backups.command("backup", "verify", *self.archive.directly))
+
+        # Points from before the load or after the faults would show little.
+        began_ms = next(self.evidence.of_kind("delivery"))["ms"]
+        ended_ms = found.copies[0].time_ms
+        points = self.archive.complete_points()
+        during = [point for point in points if began_ms < point["time_ms"] < ended_ms]
+        if len(during) < backup_checkers.POINTS:
+            during = [point for point in points if began_ms < point["time_ms"]]
+        self.history.say(f"the archive has {len(points)} complete points, after {self.archive.faults} faults of SeaweedFS")
+
+        for number in range(min(backup_checkers.POINTS, len(during))):
+            wanted_ms = began_ms + (ended_ms - began_ms) * (number + 1) / backup_checkers.POINTS
+            point = min(during, key=lambda point: abs(point["time_ms"] - wanted_ms))
+            during.remove(point)
+            self._restore(point, copies.SINGLE_NODE if number % 2 else copies.THREE_NODES, {})
+        found.is_finished = True
+
+    def _restore(self, point, shape, settings):
+        found, began = self.evidence.backups, time.monotonic()
+        copy = copies.Copy(len(found.copies) + 1, point, shape, self.output, self.disk_bytes, self.copy_settings | settings)
+        try:
+            for machine in copy.machines:
+                machine.boot()
+                machine.link.count([address(node_id) for node_id in NODE_IDS])
+            copy.examine(self._wait)
+            found.packets += sum(machine.link.counted() for machine in copy.machines)
+        finally:
+            copy.discard()
+
+        found.copies.append(copy.restored)
+        records = sum(map(len, copy.evidence.logs.values()))
+        self.history.say(f"restored {point['id']} {shape} in {time.monotonic() - began:.0f} s: {records} records, {len(copy.restored.users)} users")
+
     def _drain(self):
         self._settle()
-        self._stop([*self.producers, *self.writers, *self.probes, *self.registrars])
+        self._stop([*self.producers, *self.writers, *self.probes, *self.registrars, *self.operators])
         self._wait("the schemas are listed", self._list_versions)
         logs = {partition: [] for partition in range(PARTITIONS)}
-        self._wait("the topic is read", lambda: self._read(logs))
+        self._wait("the topic is read", lambda: probes.read_logs(self.view, logs))
         self.evidence.logs = logs
         self._wait("the group has committed every record", lambda: self._uncommitted(logs))
         self._stop(self.members)
@@ -300,7 +372,7 @@ class Experiment:
         self._wait("the other groups finish every record", lambda: self.groups.unfinished(logs))
         self.groups.kill()
         letters = []
-        self._wait("the dead letters are read", lambda: self._read({0: letters}, groups.DEAD_LETTERS))
+        self._wait("the dead letters are read", lambda: probes.read_logs(self.view, {0: letters}, groups.DEAD_LETTERS))
         self.evidence.dead_letters = [value for _, value in letters]
 
     def _list_versions(self):
@@ -308,7 +380,7 @@ class Experiment:
 
     def _drain_transactions(self):
         self._wait_until_closed()
-        self._wait("the copier and the processors catch up", lambda: self._unread(self.reader) or self._missing_results())
+        self._wait("the copier and the processors catch up", lambda: probes.unread(self.view, self.reader) or self.reader.missing_results())
         self._stop([self.copier])
         self._wait("the processors have no lag", lambda: processors.busy_tasks(self.survivors[0].id))
         self._wait_until_closed()
@@ -322,25 +394,11 @@ class Experiment:
 
         self._wait("no transaction is open", still_open)
 
-    def _missing_results(self):
-        counts = self.reader.counts
-        pairs = pipeline.DERIVED.items()
-        return [f"{it} has {counts[it]} of {counts[source]} records" for it, source in pairs if counts[it] < counts[source]]
-
-    def _unread(self, reader):
-        found = []
-        for key in pipeline.KEYS:
-            epoch, connection = self.view.connect(key)
-            with connection:
-                if reader.ends.get(key, 0) < (end := connection.latest(*key, epoch, READ_COMMITTED)):
-                    found.append(f"{reader.name} has not reached offset {end} of {key}")
-        return found
-
     def _read_committed(self):
         logs = {key: [] for key in pipeline.KEYS}
         final = CommittedReader("final-reader", self.history, lambda topic, index, it: logs[topic, index].append(it))
         final.start()
-        self._wait("the committed records are read", lambda: self._unread(final) or self._unread(self.reader))
+        self._wait("the committed records are read", lambda: probes.unread(self.view, final) or probes.unread(self.view, self.reader))
         self._stop([final, self.reader, self.inspector])
         self.evidence.committed = logs
 
@@ -349,18 +407,9 @@ class Experiment:
             actor.stopping = True
         self._wait("the clients finish", lambda: [actor.name for actor in actors if actor.is_alive()])
 
-    def _read(self, logs, topic=TOPIC):
-        for partition, log in logs.items():
-            epoch, connection = self.view.connect((topic, partition))
-            with connection:
-                # Fails until a new leader's high watermark is current.
-                connection.latest(topic, partition, epoch)
-                while records := connection.fetch(partition, epoch, log[-1][0] + 1 if log else 0, topic):
-                    log += records
-
     def _uncommitted(self, logs):
         # A probe's last, abandoned record may have been committed since the topic was read.
-        self._read(logs)
+        probes.read_logs(self.view, logs)
         with self._coordinator() as node:
             committed = node.committed(GROUP, logs)
         return [f"{TOPIC}-{it}: {committed[it]} of {len(logs[it])}" for it in logs if committed[it] != len(logs[it])]

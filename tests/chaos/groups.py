@@ -44,16 +44,17 @@ def configure():
 class Groups(Actor):
     """Copies the members' events into the history."""
 
-    def __init__(self, history, view, output):
+    def __init__(self, history, view, output, bootstrap=BOOTSTRAP):
         super().__init__("groups", history)
         # (kind of event, partition) → the number of successful commits or acknowledgements.
         self.progress = {(kind, partition): 0 for kind in ("claim", "delivery") for partition in range(PARTITIONS)}
         # The records that a worker has read, and whose `delivery` event is still to come.
         self._unreported = 0
         self._view, self._log = view, output / "groups.log"
+        self._servers = bootstrap
 
     def start(self):
-        command = [harness.TESTS / ".cache" / "go-client", "chaos", BOOTSTRAP, TOPIC, CONSUMER_GROUP, SHARE_GROUP, str(TIMEOUT_MS)]
+        command = [harness.TESTS / ".cache" / "go-client", "chaos", self._servers, TOPIC, CONSUMER_GROUP, SHARE_GROUP, str(TIMEOUT_MS)]
         if protection.contexts:
             command += [protection.AUTHORITY, protection.LIBRDKAFKA["ssl.certificate.location"]]
         with self._log.open("w") as log:
@@ -78,13 +79,17 @@ class Groups(Actor):
             # The client would fall back to the classic protocol without an error.
             accepted("describe the group", node.call("consumer_group_describe", 0, GroupIds=[CONSUMER_GROUP])["Groups"][0])
             committed = node.committed(CONSUMER_GROUP, logs)
-        with self._coordinator(SHARE_GROUP) as node:
-            wanted = {"GroupId": SHARE_GROUP, "Topics": [{"TopicName": TOPIC, "Partitions": list(logs)}]}
-            group = accepted("share offsets", node.call("describe_share_group_offsets", 0, Groups=[wanted])["Groups"][0])
-        starts = {it["PartitionIndex"]: it["StartOffset"] for it in group["Topics"][0]["Partitions"]}
+        starts = self.start_offsets(logs)
         ends = {partition: len(log) for partition, log in logs.items()}
         if not committed == starts == ends or self._unreported:
             return f"log ends {ends}, committed {committed}, share start offsets {starts}, {self._unreported} records at workers"
+
+    def start_offsets(self, partitions):
+        with self._coordinator(SHARE_GROUP) as node:
+            wanted = {"GroupId": SHARE_GROUP, "Topics": [{"TopicName": TOPIC, "Partitions": list(partitions)}]}
+            group = accepted("share offsets", node.call("describe_share_group_offsets", 0, Groups=[wanted])["Groups"][0])
+        results = [accepted("share offsets", result) for result in group["Topics"][0]["Partitions"]]
+        return {result["PartitionIndex"]: result["StartOffset"] for result in results}
 
     def _coordinator(self, group):
         return self._view.connect((OFFSETS_TOPIC, coordinator_partition(group)))[1]

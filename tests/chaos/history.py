@@ -13,8 +13,12 @@
     registered  subject version id schema  the schema registry acknowledged a version
     claim    partition owner code …     a consumer-protocol member's commit was answered with this error code, or with 0
     delivery partition offset action …  a share group member acknowledged a record; `confirmed` if that succeeded
+    queue    group partition offset     the share group had this start offset
+    user     name                       the creation of a user was acknowledged
     error    text                       a client reported an error to its application
     note     text                       faults, leader changes and retries, for the reader
+
+Each event has `ms`, its time on the clock of the backup points.
 
 `latest` and `stored` have `asked`, the number of events before the request, and `confirmed`, which is true if the node
 then proved that it was still the leader. The value of an `ack` or a `read` is `WRITER:SEQUENCE`.
@@ -29,6 +33,7 @@ before a fence, or if the only request for it was refused. Otherwise it is `unkn
 import datetime
 import json
 import threading
+import time
 import traceback
 
 
@@ -47,7 +52,7 @@ class History:
 
     def add(self, kind, **fields):
         with self._lock:
-            self._file.write(json.dumps({"at": clock(), "kind": kind, **fields}) + "\n")
+            self._file.write(json.dumps({"at": clock(), "ms": time.time_ns() // 1_000_000, "kind": kind, **fields}) + "\n")
             self.length += 1
             self.has_errors |= kind == "error"
 

@@ -9,6 +9,7 @@ mounts, loop devices and links.
 """
 
 import errno
+import json
 import os
 import pathlib
 import shutil
@@ -29,6 +30,7 @@ SCRATCH = pathlib.Path("/run")
 BINARY = SCRATCH / "millstream"
 ISOLATED = "MILLSTREAM_CHAOS_ISOLATED"
 BLOCK_BYTES = 4096
+RESTORE_SECONDS_MAX = 600
 
 
 def address(node_id):
@@ -96,6 +98,17 @@ class Link:
         script = f"flush ruleset\ntable ip chaos {{ chain input {{ {chain} }}; }}\n"
         call("ip", "netns", "exec", self.name, "nft", "-f", "-", stdin=script)
 
+    def count(self, addresses):
+        """Begins to count the packets from and to these addresses."""
+        listed = ", ".join(addresses)
+        hooks = (("input", "saddr"), ("output", "daddr"))
+        chains = (f"chain {hook} {{ type filter hook {hook} priority 0; ip {side} {{ {listed} }} counter name seen; }};" for hook, side in hooks)
+        call("ip", "netns", "exec", self.name, "nft", "-f", "-", stdin=f"table ip watch {{ counter seen {{ }}; {' '.join(chains)} }}\n")
+
+    def counted(self):
+        listing = subprocess.check_output(["ip", "netns", "exec", self.name, "nft", "--json", "list", "counter", "ip", "watch", "seen"])
+        return json.loads(listing)["nftables"][-1]["counter"]["packets"]
+
 
 class Disk:
     """An ext4 image, mounted so that the journal commits only on a sync."""
@@ -113,6 +126,10 @@ class Disk:
 
     def _mount(self):
         call("mount", "-o", "loop,commit=600", self._image, self.root)
+
+    def destroy(self):
+        call("umount", self.root)
+        self._image.unlink()
 
     def delay_syncs(self, milliseconds):
         slow_sync.adjust(self.delay_file, milliseconds)
@@ -201,13 +218,20 @@ class Machine:
         # `ip netns exec` also creates a mount namespace, so only this node sees the boot id.
         command = ["ip", "netns", "exec", self.link.name]
         command += ["sh", "-c", 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"', self._boot_id]
-        command += [BINARY, "serve", "--data-dir", self.log_directory.parent]
-        for key, value in self._settings.items():
-            command += ["--set", f"{key}={value}"]
+        command += [BINARY, "serve", *self._configuration()]
         environment = {**os.environ, **slow_sync.adjustable_environment(self.disk.delay_file)}
         del environment[ISOLATED]
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
+
+    def restore(self, *options):
+        command = ["ip", "netns", "exec", self.link.name, BINARY, "backup", "restore", *self._configuration(), *options]
+        ended = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=RESTORE_SECONDS_MAX)
+        if ended.returncode:
+            raise harness.ServerError(f"backup restore {' '.join(options)} failed on {self}: {ended.stderr}")
+
+    def _configuration(self):
+        return ["--data-dir", self.log_directory.parent, *(f"--set={key}={value}" for key, value in self._settings.items())]
 
     def has_exited(self):
         return bool(self.exits) or (self.process is not None and self.process.poll() is not None)

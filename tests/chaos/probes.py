@@ -10,6 +10,7 @@ import itertools
 import threading
 import time
 
+from tests.chaos import pipeline
 from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, RETRY_SECONDS, TOPIC, Connection, encode
 from tests.chaos.history import Actor
 from tests.chaos.machines import NODE_IDS
@@ -37,8 +38,10 @@ def name_at_coordinator(prefix, partition):
 class View:
     """The newest leaders that any node has named. Like a Kafka client, it never returns to an older epoch (KIP-320)."""
 
-    def __init__(self, history):
+    def __init__(self, history, base=0):
+        """The number of a machine is `base` plus its node id."""
         self.healed_at = time.monotonic()
+        self._base = base
         self._history = history
         self._leaders = {}
         self._lock = threading.Lock()
@@ -68,7 +71,28 @@ class View:
         epoch, node_id = known[0]
         if node_id not in NODE_IDS:
             raise ConnectionError("no leader")
-        return epoch, Connection(node_id, lambda: (self.leader(key), self.healed_at) != known)
+        return epoch, Connection(self._base + node_id, lambda: (self.leader(key), self.healed_at) != known)
+
+
+def read_logs(view, logs, topic=TOPIC):
+    """Extends each partition's list of (offset, value) to the high watermark."""
+    for partition, log in logs.items():
+        epoch, connection = view.connect((topic, partition))
+        with connection:
+            # Fails until a new leader's high watermark is current.
+            connection.latest(topic, partition, epoch)
+            while records := connection.fetch(partition, epoch, log[-1][0] + 1 if log else 0, topic):
+                log += records
+
+
+def unread(view, reader):
+    found = []
+    for key in pipeline.KEYS:
+        epoch, connection = view.connect(key)
+        with connection:
+            if reader.ends.get(key, 0) < (end := connection.latest(*key, epoch, READ_COMMITTED)):
+                found.append(f"{reader.name} has not reached offset {end} of {key}")
+    return found
 
 
 class Watcher(Actor):

@@ -5,15 +5,18 @@ Manual use: tests/python tests/chaos/self_test.py
 
 import json
 
+from tests.chaos import backup_checkers as backups
 from tests.chaos import checkers, pipeline
 from tests.chaos import group_checkers as groups
 from tests.chaos import sink_checkers as sinks
 from tests.chaos import transaction_checkers as transactions
 from tests.chaos.pipeline import BY_USER, COPIES, COUNTS, ORDERS, PAYMENTS, Record
 
+POINT_MS = 1000
+
 
 def event(kind, offset, **fields):
-    return {"at": "12:00:00.000", "kind": kind, "partition": 0, "offset": offset, **fields}
+    return {"at": "12:00:00.000", "ms": 0, "kind": kind, "partition": 0, "offset": offset, **fields}
 
 
 def latest(offset, confirmed=False, asked=1000):
@@ -87,7 +90,7 @@ def correct_groups(log):
     return [*events, delivery(1, "accept", 8, False), delivery(2, "reject", 8)]
 
 
-def correct():
+def correct_cluster():
     """Includes what looks wrong but is allowed."""
     log = [(0, "a:0"), (1, "a:2"), (2, "a:1")]
     events = [event("ack", 0, value="a:0"), event("ack", 1, value="a:2")]
@@ -107,6 +110,27 @@ def correct():
     evidence = checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions, ["a:1"])
     evidence.delivered = correct_sinks(committed)
     return evidence
+
+
+def correct():
+    evidence = correct_cluster()
+    copies = [correct_copy() for _ in range(backups.POINTS + 1)]
+    requests = [("GET", "/backups/chaos/owner"), ("PUT", "/copies/1/owner")]
+    evidence.backups = backups.Backups(copies, [(0, "verified")], requests, is_finished=True)
+    return evidence
+
+
+def correct_copy():
+    """It lacks what was acknowledged from the time of its point on."""
+    evidence = correct_cluster()
+    positions = {("g", 0): 4, (groups.CONSUMER_GROUP, 0): 1, (groups.SHARE_GROUP, 0): 1}
+    restored = backups.Restored("point", POINT_MS, "", evidence, positions, ["ada"], [delivery(1, "accept", 0)])
+    before = [event("user", None, name="ada"), event("queue", 1, group=groups.SHARE_GROUP)]
+    after = [event("user", None, name="bob"), event("ack", 3, value="a:3"), event("commit", 5, group="g")]
+    after += [transaction("w:9", 2, "committed"), registered(3, 3, "c"), latest(2, confirmed=True)]
+    original = backups.condensed(evidence.events + before + [added | {"ms": POINT_MS} for added in after])
+    evidence.events = backups.events_of(restored, original)
+    return restored
 
 
 def correct_sinks(committed):
@@ -136,6 +160,18 @@ def dropping(topic):
 
 def changing(topic, **fields):
     return lambda it: it.committed[topic, 0].append(it.committed[topic, 0].pop()._replace(**fields))
+
+
+def in_copy(damage):
+    return lambda evidence: damage(evidence.backups.copies[-1].evidence)
+
+
+def restoring(**fields):
+    return lambda evidence: vars(evidence.backups.copies[-1]).update(fields)
+
+
+def positioning(group, offset):
+    return lambda evidence: evidence.backups.copies[-1].positions.update({(group, 0): offset})
 
 
 DAMAGE = [
@@ -211,7 +247,29 @@ DAMAGE = [
     (sinks.the_files_have_each_record_once, lambda evidence: evidence.delivered.lines.pop()),
     (sinks.the_files_have_each_record_once, lambda evidence: evidence.delivered.lines.append((0, 2, "w:1/0"))),
     (sinks.the_sinks_count_each_record_once, lambda evidence: evidence.delivered.counts.update(lake=4)),
+    (backups.restored_records_are_those_of_the_original, in_copy(lambda copy: copy.logs[0].reverse())),
+    (backups.restored_records_are_those_of_the_original, in_copy(changing(ORDERS, offset=6))),
+    (backups.restored_logs_end_at_the_point, in_copy(adding(latest(2, confirmed=True) | {"ms": 2 * backups.LATE_MS}))),
+    (backups.restored_committed_reads_keep_their_offsets, in_copy(changing(COUNTS, offset=4))),
+    (backups.restored_positions_are_not_ahead, positioning(groups.CONSUMER_GROUP, 4)),
+    (backups.restored_positions_are_not_ahead, positioning(groups.SHARE_GROUP, 4)),
+    (backups.restored_positions_are_not_behind, positioning("g", 3)),
+    (backups.restored_positions_are_not_behind, positioning(groups.CONSUMER_GROUP, 0)),
+    (backups.restored_positions_are_not_behind, positioning(groups.SHARE_GROUP, 0)),
+    (backups.restored_queues_repeat_nothing_accepted, restoring(own_events=[delivery(0, "accept", 0)])),
+    (backups.restored_queues_skip_nothing, in_copy(without(kind="delivery", offset=0, action="accept"))),
+    (backups.restored_queues_skip_nothing, in_copy(lambda copy: copy.dead_letters.clear())),
+    (backups.restored_users_are_complete, restoring(users=["bob"])),
+    (backups.restored_pipelines_end_at_the_results_of_sql, in_copy(dropping(COUNTS))),
+    (backups.restored_pipelines_end_at_the_results_of_sql, in_copy(dropping(ORDERS))),
+    (backups.the_archive_is_verified, lambda evidence: evidence.backups.verifications.append((1, "found 1 damaged object"))),
+    (backups.a_copy_only_reads_the_archive, lambda evidence: evidence.backups.requests.append(("POST", "/backups?delete"))),
+    (backups.a_copy_only_reads_the_archive, lambda evidence: evidence.backups.requests.clear()),
+    (backups.a_copy_does_not_touch_the_original, lambda evidence: vars(evidence.backups).update(packets=1)),
+    (backups.a_copy_does_not_touch_the_original, appending(ORDERS, written(7, f"{backups.NEW_WRITER}:0/0"))),
+    (backups.enough_points_were_restored, lambda evidence: evidence.backups.copies.pop()),
 ]
+DAMAGE += [(checkers.RESTORED[checker], in_copy(damage)) for checker, damage in DAMAGE if checker in checkers.RESTORED]
 
 
 def run():

@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import urllib.error
 import urllib.parse
@@ -51,6 +52,14 @@ class SeaweedFs:
             self._process.kill()
             self._process.wait()
             self._process = None
+
+    def freeze(self) -> None:
+        assert self._process
+        self._process.send_signal(signal.SIGSTOP)
+
+    def thaw(self) -> None:
+        assert self._process
+        self._process.send_signal(signal.SIGCONT)
 
     def keys(self, name: str, url: str) -> dict[str, str]:
         """The keys of a connection."""
