@@ -319,8 +319,6 @@ class Experiment:
         ended_ms = found.copies[0].time_ms
         points = self.archive.complete_points()
         during = [point for point in points if began_ms < point["time_ms"] < ended_ms]
-        if len(during) < backup_checkers.POINTS:
-            during = [point for point in points if began_ms < point["time_ms"]]
         self.history.say(f"the archive has {len(points)} complete points, after {self.archive.faults} faults of SeaweedFS")
 
         for number in range(min(backup_checkers.POINTS, len(during))):
