@@ -26,8 +26,8 @@ HOST = address(254)
 URL = f"s3://{ARCHIVE_BUCKET}/chaos"
 COPIES_BUCKET = "copies"
 INTERVAL_MS = 3000
-# Of the older points, a sweep keeps one for each of its intervals.
-SWEEP_SECONDS_MIN, SWEEPS = 120, 15
+# Of the older points, a sweep keeps one for each of its intervals. That would leave a short run too few to restore.
+SWEEPS, SWEPT_RUN_SECONDS_MIN = 15, 600
 CALM_SECONDS = (15, 45)
 FAULT_SECONDS = (1, 15)
 COMMAND_SECONDS = 600
@@ -59,8 +59,9 @@ class Archive(Actor):
         (output / "archive").mkdir()
         self.store = SeaweedFs(output / "archive", HOST)
         keys = self.store.keys("millstream.archive", URL)
-        sweep_ms = 1000 * max(SWEEP_SECONDS_MIN, seconds // SWEEPS)
-        self.settings = keys | {"millstream.backup.interval.ms": INTERVAL_MS, "millstream.backup.sweep.interval.ms": sweep_ms}
+        self.settings = keys | {"millstream.backup.interval.ms": INTERVAL_MS}
+        if seconds >= SWEPT_RUN_SECONDS_MIN:
+            self.settings["millstream.backup.sweep.interval.ms"] = 1000 * seconds // SWEEPS
 
         config_file = output / "archive.properties"
         config_file.write_text("".join(f"{key}={value}\n" for key, value in keys.items()))
