@@ -132,6 +132,7 @@ const LONG: &[Stage] = &[
         "5",
     ]),
     Stage::new("sink-chaos", 2 * HOUR, &["tests/chaos/run", "--sinks"]).with_defaults(&["--seconds", "1800"]),
+    Stage::new("backup-chaos", 2 * HOUR, &["tests/chaos/run", "--backups"]).with_defaults(&["--seconds", "1800"]),
     Stage::new("public-files", HOUR, &["tests/acceptance/public-files.py"]),
     Stage::new("fuzz", 4 * HOUR, &["tests/fuzz/run"]),
 ];
