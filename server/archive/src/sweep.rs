@@ -126,14 +126,11 @@ impl Sweeper {
 
         let missing: Vec<PieceId> = damage.iter().filter_map(|damage| damage.piece).collect();
         for point in self.listing.points.iter().filter(|_| !missing.is_empty()) {
-            let mut names = Names::default();
-            names.add_point(host, point).await?;
-            harmed.extend(
-                missing
-                    .iter()
-                    .any(|id| names.pieces.contains_key(id))
-                    .then_some(point.id),
-            );
+            let mut named = Names::default();
+            named.add_point(host, point).await?;
+            if missing.iter().any(|id| named.pieces.contains_key(id)) {
+                harmed.insert(point.id);
+            }
         }
         Ok(harmed.into_iter().collect())
     }
