@@ -59,11 +59,17 @@ class Member(Actor):
             "max.poll.interval.ms": 20000,
         }
         self._client = confluent_kafka.Consumer({**CLIENT_SETTINGS, **settings, "client.id": name})
-        self._client.subscribe([TOPIC], on_assign=self._assigned)
+        # `assignment()` keeps the interpreter's lock while it waits for librdkafka, which can need that lock to log.
+        self._partitions = set()
+        self._client.subscribe([TOPIC], on_assign=self._assigned, on_revoke=self._revoked)
 
     def _assigned(self, _client, partitions):
         self._assignments += 1
+        self._partitions |= {assigned.partition for assigned in partitions}
         self.history.add("note", text=f"{self.name} is assigned {[it.partition for it in partitions]}")
+
+    def _revoked(self, _client, partitions):
+        self._partitions -= {revoked.partition for revoked in partitions}
 
     def step(self):
         message = self._client.poll(COMMIT_SECONDS)
@@ -88,7 +94,7 @@ class Member(Actor):
 
     def _commit(self):
         furthest = [max(positions) for positions in zip(*self._furthest.values())]
-        offsets = [TopicPartition(TOPIC, it.partition, furthest[it.partition]) for it in self._client.assignment()]
+        offsets = [TopicPartition(TOPIC, partition, furthest[partition]) for partition in sorted(self._partitions)]
         try:
             results = self._client.commit(offsets=offsets, asynchronous=False) if offsets else []
         except KafkaException as error:

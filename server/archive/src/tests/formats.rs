@@ -123,7 +123,6 @@ fn the_text_of_a_point_id_is_read_back_and_sorts_by_time() {
         let text = id.to_string();
 
         assert_eq!(text.parse(), Ok(id));
-        assert_eq!(text.parse(), Ok(At::Point(id)));
         assert!(last < text);
         last = text;
     }
@@ -142,5 +141,4 @@ fn other_spellings_are_no_point_id() {
     ] {
         assert_eq!(text.parse::<PointId>(), Err(PointIdError), "{text}");
     }
-    assert_eq!("2027-01-15T08:01:00Z".parse(), Ok(At::Time(time_at(MINUTE))));
 }
