@@ -185,6 +185,8 @@ def an_offline_partition_makes_a_point_partial(cluster, admin):
     equal("partial", partial["state"], "the state of the newest point")
     contains(CommandLine(cluster[1]).notes() + command(cluster, "backup", "list"), "cannot back up offline-0: it has no leader")
 
+    with copy_of(cluster, combined=1) as single:
+        contains(restore(single[1], cluster, "--single-node"), "passing over the later point", "offline-0")
     equal([], restored_values(cluster, "online"), "the records of the last complete point")
     equal(["later"], restored_values(cluster, "online", "--allow-partial"), "the records of the partial point")
     equal(["archived"], restored_values(cluster, "offline", "--allow-partial"), "the records of the offline partition")

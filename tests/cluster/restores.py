@@ -212,7 +212,6 @@ def a_restore_refuses_mistakes_and_can_be_repeated_and_keeps_old_records(cluster
     old = admin.create("old", partitions=1, configs={"retention.ms": 3_600_000})
     tools_of(cluster, Pipelines).writer.write([Record("old", 0, "key", "value", 1_000_000, is_stamped=True)])
     until(lambda: not old.has_open_transaction(), "the record is committed")
-    end = old.offset()
     point = back_up(cluster)
 
     with copy_of(cluster, FAST_CLEANING, combined=1) as copy:
@@ -250,7 +249,7 @@ def a_restore_refuses_mistakes_and_can_be_repeated_and_keeps_old_records(cluster
         for count in (1, 2):
             fresh.write("gone")
             until_equal(count, lambda: fresh.offset(wire.EARLIEST), "the start of the new topic")
-        equal((0, end), (restored.offset(wire.EARLIEST), restored.offset()), "the offsets of the restored topic")
+        equal(['"value"'], restored.read_committed(), "the records of the restored topic")
         contains(CommandLine(node).notes(), "a restore has suspended retention by time for 1 topic")
 
         run("--bootstrap", node.bootstrap, "config", "unset", "--topic", "old", RESTORED_AT)

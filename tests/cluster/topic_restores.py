@@ -4,7 +4,7 @@ import time
 
 from tests.cluster.processors import upload
 from tests.cluster.steps.admin import config_on
-from tests.cluster.steps.backups import archive_of, back_up, command, with_backups
+from tests.cluster.steps.backups import archive_of, back_up, command, copy_of, restore, with_backups
 from tests.cluster.steps.errors import Error
 from tests.cluster.steps.group import Group
 from tests.cluster.steps.operator import Http
@@ -41,7 +41,7 @@ def a_deleted_topic_comes_back_with_its_offsets_and_configuration(cluster, admin
     until_equal(["kept", "new", "last"], prices.read, "the compacted topic")
     first = back_up(cluster)
     events.write("later")
-    back_up(cluster)
+    last = back_up(cluster)
 
     contains(command(cluster, "topic", "restore", "events", code=1), "topic events exists", "--as")
     contains(command(cluster, "topic", "restore", "unknown", code=1), "has no topic unknown")
@@ -51,11 +51,14 @@ def a_deleted_topic_comes_back_with_its_offsets_and_configuration(cluster, admin
 
     contains(command(cluster, "topic", "restore", "events", "--at", "-5d", "--as", "old", code=1), "no backup point that early")
 
-    # The newest point lacks the topics.
+    # The newest point lacks one topic, and has another by the name of the second.
     admin.delete(events)
     admin.delete(prices)
+    namesake = admin.create("events", partitions=1, replication_factor=3)
     back_up(cluster)
-    contains(command(cluster, "topic", "restore", "events", "--offsets"), "3 partitions, and the offsets of 1 group")
+    admin.delete(namesake)
+    contains(command(cluster, "topic", "restore", "events", code=1), "deleted and created again", f"choose it with --at {last}")
+    contains(command(cluster, "topic", "restore", "events", "--at", last, "--offsets"), "3 partitions, and the offsets of 1 group")
     command(cluster, "topic", "restore", "prices")
 
     equal([*numbered(5)[2:], "later"], events.read(), "the records")
@@ -69,8 +72,8 @@ def a_deleted_topic_comes_back_with_its_offsets_and_configuration(cluster, admin
     events.leader().stop()
     events.write("new")
     equal((2, [*numbered(5)[2:], "later", "new"]), (events.offset(wire.EARLIEST), events.read()), "the records of the next leader")
-    back_up(cluster)
-    command(cluster, "topic", "restore", "prices", "--as", "again")
+    again = back_up(cluster)
+    command(cluster, "topic", "restore", "prices", "--at", again, "--as", "again")
     equal(["kept", "new", "last"], Topic(cluster, "again").read(), "the records after a second restore")
 
 
@@ -118,6 +121,7 @@ def a_restore_refuses_clients_until_it_is_whole_and_survives_its_leader(cluster,
     cluster.form(combined=3, settings=with_backups(cluster))
     original = admin.create("orders", partitions=1, replication_factor=3)
     values = numbered(4, size=50_000)
+    Group(cluster, "readers").commit(original, 0)
     for value in values:
         original.write(value)
         point = back_up(cluster)
@@ -134,8 +138,12 @@ def a_restore_refuses_clients_until_it_is_whole_and_survives_its_leader(cluster,
     equal(Error.NOT_LEADER_OR_FOLLOWER, copy.fetch(leader)["ErrorCode"], "the answer to a consumer")
     contains(command(cluster, "topic", "alter", "copy", "--unset", "millstream.restore.from", code=1), "delete the topic to cancel")
 
+    back_up(cluster)
+    with copy_of(cluster, combined=1) as single:
+        last.write_bytes(content)
+        contains(restore(single[1], cluster, "--single-node"), "Topic copy was itself being restored")
+
     leader.kill()
-    last.write_bytes(content)
     equal(values, copy.read(), "the records")
     leader.start()
     copy.wait_in_sync()
@@ -146,8 +154,13 @@ def a_restore_refuses_clients_until_it_is_whole_and_survives_its_leader(cluster,
         mistaken = admin.create(name, partitions=1, replication_factor=1, configs={"millstream.restore.from": source})
         until(lambda: restoring(cluster), f"health says {cause}", lambda text, cause=cause: cause in text)
         admin.delete(mistaken)
-    wider = admin.create("wider", partitions=2, replication_factor=2, configs={"millstream.restore.from": f"{point}/orders"})
+    wider = admin.create("wider", partitions=2, replication_factor=2, configs={"millstream.restore.from": f"{point}/orders/offsets"})
     equal([values, []], [wider.read(partition) for partition in (0, 1)], "the records of a topic with a further partition")
+    equal(0, Group(cluster, "readers").stable_offset(wider), "the offset that the brokers have set")
+
+    contains(command(cluster, "topic", "restore", "orders", "--as", "many", "--replicas", "4", code=1), "fewer with --replicas")
+    command(cluster, "topic", "restore", "orders", "--as", "few", "--replicas", "1")
+    equal([1], [len(partition.replicas) for partition in Topic(cluster, "few").partitions()], "the replicas")
 
     # A sweep may have missed the piece while it was away.
     command(cluster, "backup", "verify")

@@ -133,8 +133,10 @@ pub struct RestorePlan {
     pub size_bytes: u64,
     /// With `millstream.restore.from`.
     pub configs: BTreeMap<String, String>,
-    /// The partitions and offsets of each group.
-    pub offsets: BTreeMap<String, Vec<(i32, i64)>>,
+    /// The groups whose offsets the brokers will set.
+    pub groups: Vec<String>,
+    /// Why a later point that has the topic is not used.
+    pub passed_over: Option<String>,
 }
 
 /// That of one topic, on one broker or on all.

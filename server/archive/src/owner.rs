@@ -24,8 +24,8 @@ pub enum OwnerError {
     #[error("the archive belongs to cluster {0}; give this cluster its own millstream.archive.url")]
     OtherCluster(String),
     #[error(
-        "the archive belongs to another cluster with the same id, such as the one that this cluster was restored from; give this \
-         cluster its own millstream.archive.url"
+        "the archive belongs to an earlier cluster with the same id. If the nodes have lost their disks, stop and empty them, and run \
+         `millstream backup restore`; otherwise give this cluster its own millstream.archive.url"
     )]
     OtherFounding,
     #[error("cannot read the object {OWNER} of the archive")]

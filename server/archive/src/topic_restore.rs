@@ -22,13 +22,15 @@ use crate::reading::{APPEND_BYTES_MAX, APPEND_OFFSETS_MAX};
 
 /// No controller hands out an id with this bit.
 const RESTORED_PRODUCER: i64 = 1 << 62;
+const OFFSETS: &str = "offsets";
 const PARTIAL: &str = "partial";
 
-/// The value of `millstream.restore.from`: `POINT/TOPIC`, or `POINT/TOPIC/partial`.
+/// The value of `millstream.restore.from`: `POINT/TOPIC`, which `/offsets` and `/partial` may follow.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TopicSource {
     pub point: PointId,
     pub topic: TopicName,
+    pub wants_offsets: bool,
     pub allows_partial: bool,
 }
 
@@ -49,14 +51,15 @@ pub struct Copying {
 impl TopicSource {
     /// # Errors
     /// For an internal topic. Its copy would be readable for those who may not read the original.
-    pub fn new(point: PointId, topic: TopicName, allows_partial: bool) -> Result<Self, SourceError> {
+    pub fn new(point: PointId, topic: TopicName) -> Result<Self, SourceError> {
         if is_internal(&topic) {
             return Err(SourceError::Internal(topic));
         }
         Ok(TopicSource {
             point,
             topic,
-            allows_partial,
+            wants_offsets: false,
+            allows_partial: false,
         })
     }
 
@@ -72,21 +75,29 @@ impl FromStr for TopicSource {
     type Err = SourceError;
 
     fn from_str(text: &str) -> Result<Self, SourceError> {
-        let (point, topic, allows_partial) = match Vec::from_iter(text.trim().splitn(3, '/'))[..] {
-            [point, topic] => (point, topic, false),
-            [point, topic, PARTIAL] => (point, topic, true),
-            _ => return Err(SourceError::Syntax),
-        };
+        let mut parts = text.trim().split('/');
+        let point = parts.next().and_then(|point| point.parse().ok());
+        let topic = parts.next().and_then(|topic| TopicName::new(topic).ok());
+        let (point, topic) = point.zip(topic).ok_or(SourceError::Syntax)?;
 
-        let point = point.parse().map_err(|_| SourceError::Syntax)?;
-        let topic = TopicName::new(topic).map_err(|_| SourceError::Syntax)?;
-        TopicSource::new(point, topic, allows_partial)
+        let mut source = TopicSource::new(point, topic)?;
+        for option in parts {
+            match option {
+                OFFSETS => source.wants_offsets = true,
+                PARTIAL => source.allows_partial = true,
+                _ => return Err(SourceError::Syntax),
+            }
+        }
+        Ok(source)
     }
 }
 
 impl fmt::Display for TopicSource {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}/{}", self.point, self.topic)?;
+        if self.wants_offsets {
+            write!(formatter, "/{OFFSETS}")?;
+        }
         if self.allows_partial {
             write!(formatter, "/{PARTIAL}")?;
         }
@@ -262,7 +273,7 @@ mod tests {
     #[test]
     fn a_source_names_a_point_and_a_topic_that_is_not_internal() {
         let point = PointId::new(Timestamp::from_millis(1000), 1);
-        for text in [format!("{point}/orders"), format!("{point}/orders/partial")] {
+        for text in [format!("{point}/orders"), format!("{point}/orders/offsets/partial")] {
             assert_eq!(text.parse::<TopicSource>().unwrap().to_string(), text);
         }
         for text in [

@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use archive::{Owner, OwnerError};
 use bucket::Bucket;
 use bytes::Bytes;
-use client::Boxed;
+use client::{Boxed, Client};
 use deployment::TopicPlugins;
 use metadata::Image;
 use model::{TopicName, Uuid};
@@ -49,6 +49,7 @@ type BindPlugins = Box<dyn Fn(TopicName, TopicPlugins) -> Boxed<'static, Result<
 /// What backups need from the rest of the node.
 pub struct BackupParts {
     pub bucket: Bucket,
+    pub client: Client,
     /// The mark of the controller quorum and, after a recovery, the one that it replaces.
     pub founding: Box<dyn Fn() -> Option<(Uuid, Option<Uuid>)> + Send + Sync>,
     pub encode_snapshot: fn(&Image) -> Result<Bytes, String>,
@@ -66,6 +67,7 @@ pub struct Backups {
 pub(crate) struct Archiver {
     broker: Arc<Broker>,
     host: NodeHost,
+    client: Client,
     peers: Peers,
     founding: Box<dyn Fn() -> Option<(Uuid, Option<Uuid>)> + Send + Sync>,
     encode_snapshot: fn(&Image) -> Result<Bytes, String>,
@@ -102,6 +104,7 @@ impl Backups {
         let archiver = Arc::new(Archiver {
             host: NodeHost::new(broker.clone(), parts.bucket),
             peers: Peers::new(broker.clone(), "backup"),
+            client: parts.client,
             founding: parts.founding,
             encode_snapshot: parts.encode_snapshot,
             decode_snapshot: parts.decode_snapshot,

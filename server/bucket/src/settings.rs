@@ -128,7 +128,12 @@ impl S3Location {
     }
 
     fn read(url: &str, keys: &mut Keys<'_>) -> Result<Self, SettingsError> {
-        let invalid = || refused("url", "must be like s3://bucket/prefix, with letters, digits and -_.=");
+        let invalid = || {
+            refused(
+                "url",
+                "must be like s3://bucket/prefix, with letters, digits and -_.=, or like file:///path",
+            )
+        };
         let path = url.strip_prefix("s3://").ok_or_else(invalid)?;
         let path = ObjectName::new(path.strip_suffix('/').unwrap_or(path)).ok_or_else(invalid)?;
         let (bucket, prefix) = path.as_str().split_once('/').unwrap_or((path.as_str(), ""));

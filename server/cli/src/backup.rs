@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::options::{ClusterArgs, OutputArgs, Session};
-use crate::output::{Table, counted, ignore_closed_pipe, print_json, print_line, printable, size, tell};
+use crate::output::{Table, counted, ignore_closed_pipe, joined, print_json, print_line, printable, size, tell};
 use crate::time::{TIME_FORMS, now_ms, time_ms};
 
 const EXAMPLES: &str = "\
@@ -24,6 +24,7 @@ Examples:
 
 /// `now` gives up when the attempts have failed for this long. A broker that has died is fenced sooner.
 const FAILING_MAX: Duration = Duration::from_secs(20);
+const NAMED_POINTS_MAX: usize = 10;
 const LISTING_WAIT_MAX: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -280,10 +281,11 @@ fn print_verification(found: &Verification, output: OutputArgs) -> anyhow::Resul
 
     ensure!(
         found.damaged_objects == 0,
-        "found {}, so {} of {} cannot be restored as a whole",
+        "found {}, so {} of {} cannot be restored as a whole, such as {}",
         counted(found.damaged_objects, "damaged object"),
         found.damaged_points.len(),
         counted(found.points, "backup point"),
+        joined(found.damaged_points.iter().rev().take(NAMED_POINTS_MAX), ", "),
     );
     Ok(())
 }

@@ -44,7 +44,7 @@ pub struct LogOptions {
     pub index_interval_bytes: u32,
     /// `retention.ms`; `None` is -1, for ever.
     pub retention_ms: Option<i64>,
-    /// `millstream.restored.at.ms`; no record counts as older for `retention_ms`.
+    /// `millstream.restored.at.ms`; no record counts as older for `retention_ms`, and `retention_bytes` spares a compacted log at first.
     pub restored_at: Option<Timestamp>,
     /// `retention.bytes`; `None` is -1, without limit.
     pub retention_bytes: Option<u64>,

@@ -38,6 +38,8 @@ pub struct Removed {
 
 /// Timestamps further ahead than this are reported even if allowed, because clock skew cannot explain them.
 const FUTURE_MS: i64 = 3_600_000;
+/// The time that compaction gets for a restored log, before `retention.bytes` applies to it.
+const RESTORED_COMPACTION_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// The oldest segments that have expired.
 #[derive(Default)]
@@ -69,7 +71,7 @@ impl<D: Disk> PartitionLog<D> {
         let mut future_segments = 0;
         if self.options().delete {
             let expired = self.expired(now)?;
-            count = count.max(expired.count).max(self.count_oversize());
+            count = count.max(expired.count).max(self.count_oversize(now));
             future_segments = expired.future_segments;
         }
         let removed = self.remove_first(count, now, high_watermark)?;
@@ -171,7 +173,13 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    fn count_oversize(&self) -> usize {
+    fn count_oversize(&self, now: Timestamp) -> usize {
+        // An archive also has records that compaction has replaced. Until they are gone, their size would cost live keys.
+        let is_recent = |time: Timestamp| now.millis().saturating_sub(time.millis()) <= RESTORED_COMPACTION_MS;
+        if self.options().compact && self.options().restored_at.is_some_and(is_recent) {
+            return 0;
+        }
+
         let Some(retention_bytes) = self.options().retention_bytes else {
             return 0;
         };

@@ -1,6 +1,5 @@
 //! `topic restore`.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -9,7 +8,7 @@ use archive::{At, PointId};
 use clap::Args;
 use client::admin::{ConfigResource, NewTopic};
 use config::RESTORE_FROM_KEY;
-use model::{ErrorCode, GroupId, Offset, PartitionIndex, TopicId, TopicName, rfc3339};
+use model::{ErrorCode, GroupId, TopicId, TopicName, rfc3339};
 use monitor::backups::{plan_restore, send};
 use tokio::time::sleep;
 
@@ -23,6 +22,7 @@ Examples:
   millstream topic restore orders --offsets
   millstream topic restore orders --at 2027-01-31T10:00:00Z --as orders-yesterday";
 
+const MIN_IN_SYNC_KEY: &str = "min.insync.replicas";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Restore a topic from a backup, while the cluster runs.
@@ -41,6 +41,9 @@ pub struct RestoreArgs {
     /// Give the restored topic this name.
     #[arg(long = "as", value_name = "NAME", value_parser = topic_name)]
     name: Option<TopicName>,
+    /// Replication factor. Default: that of the original, or the number of brokers if that is lower.
+    #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    replicas: Option<u16>,
     /// Also set the offsets of the consumer groups to those of the point. Their consumers must be stopped.
     #[arg(long)]
     offsets: bool,
@@ -54,17 +57,18 @@ pub(super) async fn run(session: &Session, args: RestoreArgs) -> anyhow::Result<
     let name = args.name.clone().unwrap_or_else(|| args.topic.clone());
     let plan = plan_restore(client, context, request(&args)).await;
     let plan = plan.with_context(|| format!("cannot restore topic {}", args.topic))?;
-    let groups = stopped_groups(session, &plan).await?;
+    if let Some(reason) = &plan.passed_over {
+        tell(&format!("warning: a later point is passed over: {reason}"));
+    }
+    check_stopped(session, &plan).await?;
 
-    let topic = NewTopic {
-        partitions: Some(plan.partitions.try_into()?),
-        replication_factor: Some(plan.replication_factor.try_into()?),
-        configs: plan.configs.clone(),
-        ..NewTopic::named(name.clone())
-    };
+    let topic = new_topic(name.clone(), &plan, args.replicas)?;
     let created = match client.create_topic(context, &topic, false).await {
         Err(error) if error.code() == ErrorCode::TopicAlreadyExists => {
             bail!("topic {name} exists: restore under another name with --as, or delete it first")
+        }
+        Err(error) if error.code() == ErrorCode::InvalidReplicationFactor => {
+            return Err(error).context("too few brokers take new replicas: ask for fewer with --replicas");
         }
         created => created?,
     };
@@ -75,14 +79,11 @@ pub(super) async fn run(session: &Session, args: RestoreArgs) -> anyhow::Result<
         rfc3339::utc(plan.point.time.millis())
     ));
 
-    // Before the wait, which may be interrupted.
-    let committed = commit_offsets(session, &name, groups).await;
     await_restore(session, &name, created.id).await?;
-    let groups = committed.with_context(|| format!("topic {name} is restored, but some of its offsets are not"))?;
 
     let mut line = format!("restored topic {name} with {}", counted(plan.partitions, "partition"));
     if args.offsets {
-        line.push_str(&format!(", and the offsets of {}", counted(groups, "group")));
+        line.push_str(&format!(", and the offsets of {}", counted(plan.groups.len(), "group")));
     }
     print_line(&line)
 }
@@ -103,52 +104,41 @@ fn request(args: &RestoreArgs) -> RestoreRequest {
     }
 }
 
-/// A group with members takes no offsets from outside.
-async fn stopped_groups<'a>(
-    Session { client, context }: &Session,
-    plan: &'a RestorePlan,
-) -> anyhow::Result<Vec<(GroupId, &'a [(i32, i64)])>> {
-    let mut groups = Vec::new();
-    for (name, offsets) in &plan.offsets {
-        let id =
-            GroupId::new(name.as_str()).with_context(|| format!("cannot restore the offsets of the group {name:?}"))?;
+/// A group with members takes no offsets from outside, and would hold up the restore.
+async fn check_stopped(Session { client, context }: &Session, plan: &RestorePlan) -> anyhow::Result<()> {
+    for id in plan.groups.iter().filter_map(|name| GroupId::new(name)) {
         match client.describe_group(context, &id).await {
             Ok(group) if !group.members.is_empty() => bail!(
                 "group {} has {}: stop them first, or restore without --offsets",
-                printable(name),
+                printable(id.as_str()),
                 counted(group.members.len(), "consumer")
             ),
             Err(error) if error.code() != ErrorCode::GroupIdNotFound => return Err(error.into()),
-            _ => groups.push((id, &offsets[..])),
+            _ => {}
         }
     }
-    Ok(groups)
+    Ok(())
 }
 
-/// Returns the number of groups.
-async fn commit_offsets(
-    Session { client, context }: &Session,
-    topic: &TopicName,
-    groups: Vec<(GroupId, &[(i32, i64)])>,
-) -> anyhow::Result<usize> {
-    let mut outcome = Ok(groups.len());
-    for (group, offsets) in groups {
-        let valid = offsets.iter().filter_map(|(partition, offset)| {
-            Some((
-                topic.partition(PartitionIndex::from_wire(*partition)?),
-                Offset::from_wire(*offset)?,
-            ))
-        });
-        let results = client
-            .alter_group_offsets(context, &group, &BTreeMap::from_iter(valid))
-            .await;
+fn new_topic(name: TopicName, plan: &RestorePlan, replicas: Option<u16>) -> anyhow::Result<NewTopic> {
+    let replicas = replicas.unwrap_or(plan.replication_factor.try_into()?);
+    let mut configs = plan.configs.clone();
 
-        // The other groups still get theirs.
-        if let Err(error) = results.and_then(|results| results.into_values().collect::<Result<(), _>>()) {
-            outcome = outcome.and(Err(error.into()));
-        }
+    let min_in_sync = configs
+        .get(MIN_IN_SYNC_KEY)
+        .and_then(|value| value.trim().parse::<u16>().ok());
+    if let Some(original) = min_in_sync.filter(|count| *count > replicas) {
+        tell(&format!(
+            "warning: {MIN_IN_SYNC_KEY} is lowered from {original} to {replicas}, the number of replicas"
+        ));
+        configs.insert(MIN_IN_SYNC_KEY.to_owned(), replicas.to_string());
     }
-    outcome
+    Ok(NewTopic {
+        partitions: Some(plan.partitions.try_into()?),
+        replication_factor: Some(replicas),
+        configs,
+        ..NewTopic::named(name)
+    })
 }
 
 async fn await_restore(

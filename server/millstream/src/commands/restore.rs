@@ -19,7 +19,8 @@ use archive::{At, Point};
 use broker::Advertised;
 use clap::Args;
 use cli::output::{counted, ignore_closed_pipe, joined, print_line, tell};
-use config::BrokerSettings;
+use config::{BrokerSettings, RESTORE_FROM_KEY};
+use metadata::image::ConfigResource;
 use model::rfc3339;
 use quorum::restore::{Founding, LocalNode, Request, Seat};
 use raft::VoterEndpoint;
@@ -93,7 +94,13 @@ pub(crate) async fn run(args: RestoreArgs) -> anyhow::Result<()> {
 
     let download = Download::plan(&config, founding.clone(), contents.logs, point.id.time)?;
     let mut target = Target::claim(settings, &point.cluster_id, founding.directory_of(id))?;
-    let restored = download.run(source, &mut target).await?;
+    let restored = download.run(source, &mut target).await;
+    let restored = restored.with_context(|| {
+        format!(
+            "point {} is not restored; run this again, or choose another with --at",
+            point.id
+        )
+    })?;
     founding.write(&RealDisk, target.metadata_directory(), id, &seat)?;
     target.finish(founding.image().cluster.broker(id).map(|broker| broker.epoch.get()))?;
 
@@ -159,6 +166,20 @@ fn tell_point(point: &Point) {
 
 fn next_steps(founding: &Founding, seat: &Seat, point: &Point, is_single_node: bool) -> Vec<String> {
     let mut lines = Vec::new();
+    let image = founding.image();
+    for topic in image.topics.iter() {
+        if image
+            .configs
+            .get(&ConfigResource::topic(topic.name.as_str()), RESTORE_FROM_KEY)
+            .is_some()
+        {
+            lines.push(format!(
+                "Topic {} was itself being restored at this point, so it refuses clients. Delete it, or use another point.",
+                topic.name
+            ));
+        }
+    }
+
     let dropped = founding.dropped_keys();
     if !dropped.is_empty() {
         lines.push(format!(

@@ -142,7 +142,7 @@ impl BrokerRole {
             host,
             data_directory,
         });
-        let start_backups = |bucket| start_backups(&broker, bucket, quorum.clone(), &processors);
+        let start_backups = |bucket| start_backups(&broker, bucket, quorum.clone(), client.clone(), &processors);
         let backups = prepared.archive.map(start_backups).transpose()?;
         let of_backups = figures::of_backups(backups.as_ref());
 
@@ -233,11 +233,13 @@ fn start_backups(
     broker: &RunningBroker,
     bucket: Bucket,
     quorum: ControllerHandle,
+    client: Client,
     processors: &Runtime,
 ) -> anyhow::Result<Backups> {
     let plugins = processors.plugins();
     let parts = BackupParts {
         bucket,
+        client,
         founding: Box::new(move || quorum.founding()),
         encode_snapshot: |image| {
             quorum::encode_snapshot(image, client::clock::now()).map_err(|error| error.to_string())

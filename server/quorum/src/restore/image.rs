@@ -165,13 +165,15 @@ fn belongs_to_machine(key: &str) -> bool {
     is_per_broker || key.starts_with(LISTENER_PREFIX) || key == "advertised.listeners"
 }
 
-/// A default of the brokers may differ from node to node, so only a topic's own settings can show that it loses nothing by time.
+/// A default of the brokers may differ from node to node, so only a topic's own settings can show that it loses nothing by retention.
 fn retention_records(original: &Image) -> impl Iterator<Item = MetadataRecord> {
     original.topics.iter().filter_map(|topic| {
         let resource = ConfigResource::topic(topic.name.as_str());
         let value = |key| original.configs.get(&resource, key);
-        let keeps_old_records = value("cleanup.policy").is_some_and(|policy| !policy.contains("delete"))
-            || value("retention.ms").is_some_and(|retention| retention.trim() == "-1");
+        let lacks_policy = |name| value("cleanup.policy").is_some_and(|policy| !policy.contains(name));
+        let is_timeless = value("retention.ms").is_some_and(|retention| retention.trim() == "-1");
+        // A compacted log is also spared by its size at first.
+        let keeps_old_records = lacks_policy("delete") || (is_timeless && lacks_policy("compact"));
 
         // The group coordinator deletes old offsets itself.
         let expires = !keeps_old_records || topic.name.as_str() == OFFSETS_TOPIC;

@@ -843,3 +843,29 @@ fn restored_records_get_a_whole_retention_period() {
     let mut removed_at = |time| log.enforce_retention(at(time), Offset::new(2)).unwrap().segments;
     assert_eq!([51_000, 51_001, 51_501].map(&mut removed_at), [0, 1, 1]);
 }
+
+#[test]
+fn a_restored_compacted_log_keeps_its_size_for_a_day() {
+    const DAY: i64 = 86_400_000;
+    for (compact, expected) in [(true, [0, 0, 2]), (false, [2, 0, 0])] {
+        let (_, mut log) = sim_log(LogOptions {
+            compact,
+            retention_ms: None,
+            retention_bytes: Some(1),
+            restored_at: Some(at(0)),
+            ..LogOptions::default()
+        });
+        for offset in 0..3 {
+            let options = BatchOptions {
+                base_offset: Offset::new(offset),
+                ..BatchOptions::default()
+            };
+            log.append_as_follower(&batch_with(options, &["v"], at(0)), &[], at(0))
+                .unwrap();
+            log.roll(at(0)).unwrap();
+        }
+
+        let mut removed_at = |time| log.enforce_retention(at(time), Offset::new(3)).unwrap().segments;
+        assert_eq!([1, DAY, DAY + 1].map(&mut removed_at), expected);
+    }
+}

@@ -7,8 +7,9 @@ use std::time::Duration;
 use archive::commands::{RestoreProblem, RestoreProgress};
 use archive::{ArchivedLog, Contents, Copying, Host, SourceError, TopicSource, restored_producer};
 use bytes::Bytes;
+use client::CallContext;
 use futures_util::{StreamExt, stream};
-use model::{Arrivals, ErrorCode, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
+use model::{Arrivals, ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
 use replication::{Marker, MarkerCondition};
 use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
@@ -166,6 +167,7 @@ impl Archiver {
             }
             if partition.index() == PartitionIndex::new(0) {
                 self.restore_plugins(filling, &partition, log).await?;
+                self.restore_offsets(filling, &partition, log).await?;
             }
             self.copy_records(filling, &partition, epoch, log).await?;
             self.end_transactions(filling, &partition).await?;
@@ -199,6 +201,43 @@ impl Archiver {
         plugins.topic_id = Some(filling.topic_id);
         let bound = (self.bind_plugins)(partition.topic().clone(), plugins).await;
         bound.map_err(RestoreError::Plugins)
+    }
+
+    /// They are set while the topic refuses clients, so no consumer starts from another position.
+    async fn restore_offsets(
+        &self,
+        filling: &Filling,
+        partition: &Partition,
+        log: &ArchivedLog,
+    ) -> Result<(), RestoreError> {
+        if !filling.source.as_ref().is_ok_and(|source| source.wants_offsets) {
+            return Ok(());
+        }
+
+        let contents = filling.contents.get().expect("the log has come from it");
+        for (name, offsets) in self.group_offsets(contents, &log.topic).await? {
+            let Some(group) = GroupId::new(&name) else {
+                continue;
+            };
+            let valid = offsets.into_iter().filter_map(|(index, offset)| {
+                Some((
+                    partition.topic().partition(PartitionIndex::from_wire(index)?),
+                    Offset::from_wire(offset)?,
+                ))
+            });
+
+            let results = self
+                .client
+                .alter_group_offsets(&CallContext::node(), &group, &valid.collect())
+                .await?;
+            match results.into_values().collect::<Result<(), _>>() {
+                Err(error) if error.code() == ErrorCode::UnknownMemberId => {
+                    return Err(RestoreError::ActiveGroup(name));
+                }
+                committed => committed?,
+            }
+        }
+        Ok(())
     }
 
     async fn copy_records(

@@ -1,23 +1,21 @@
 //! Finds a topic in the backup points, and tells a client how to create it again. The client does that with its own rights.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use archive::commands::{Response, RestorePlan, RestoreRequest};
 use archive::{At, ChoiceError, Contents, Point, TopicSource};
 use config::{RESTORE_FROM_KEY, RESTORED_AT_KEY};
-use coordinator::archived::TopicOffsets;
 use metadata::Image;
 use metadata::image::{ConfigResource, TopicImage, texts};
+use model::Timestamp;
 use model::causes::describe;
-use model::{Timestamp, TopicName};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::source::{RestoreError, check_whole, logs_of};
 use crate::archiver::{Archiver, lock};
-use crate::internal_topics::OFFSETS_TOPIC;
 
 /// A further request displaces the oldest.
 const PLANS_MAX: usize = 16;
@@ -30,7 +28,6 @@ const DROPPED_KEYS: [&str; 4] = [
     RESTORE_FROM_KEY,
     RESTORED_AT_KEY,
 ];
-const MIN_IN_SYNC_KEY: &str = "min.insync.replicas";
 
 /// The latest requests, each with its answer once there is one.
 #[derive(Default)]
@@ -85,7 +82,11 @@ impl Archiver {
             .rev()
             .filter(|point| at.is_none_or(|at| at.admits(point.id)))
         {
-            let source = TopicSource::new(point.id, request.topic.clone(), request.allows_partial)?;
+            let source = TopicSource {
+                wants_offsets: request.wants_offsets,
+                allows_partial: request.allows_partial,
+                ..TopicSource::new(point.id, request.topic.clone())?
+            };
             let image = self.image_of(point).await?;
             let Some(topic) = image.topics.by_name(request.topic.as_str()) else {
                 continue;
@@ -100,11 +101,49 @@ impl Archiver {
             }
 
             match check_whole(&source, point) {
-                Ok(()) => return self.plan_from(request, (point, source), &image, topic).await,
+                Ok(()) => {
+                    let mut plan = self.plan_from(point, &source, &image, topic).await?;
+                    plan.passed_over = passed_over.map(|partial| partial.to_string());
+                    if at.is_none() {
+                        self.check_namesake(&listing.points, topic, &plan).await?;
+                    }
+                    return Ok(plan);
+                }
                 Err(partial) => passed_over = passed_over.or(Some(partial)),
             }
         }
         Err(passed_over.map_or_else(|| RestoreError::NoTopic(request.topic.clone()), RestoreError::from))
+    }
+
+    /// After a deletion by mistake, a producer often creates the topic again. The newest point then has the wrong one.
+    async fn check_namesake(
+        &self,
+        points: &[Point],
+        topic: &TopicImage,
+        plan: &RestorePlan,
+    ) -> Result<(), RestoreError> {
+        let mut seen = BTreeSet::from([topic.id]);
+        for point in points.iter().rev().filter(|point| point.id < plan.point) {
+            // A damaged point must not keep a sound one from being used.
+            let Ok(image) = self.image_of(point).await else {
+                continue;
+            };
+            let is_other = image
+                .topics
+                .by_name(topic.name.as_str())
+                .is_some_and(|other| seen.insert(other.id));
+
+            if is_other
+                && let Ok(contents) = archive::read_contents(&self.host, point).await
+                && archived_bytes(&contents, topic) > plan.size_bytes
+            {
+                return Err(RestoreError::Ambiguous {
+                    earlier: point.id,
+                    later: plan.point,
+                });
+            }
+        }
+        Ok(())
     }
 
     async fn image_of(&self, point: &Point) -> Result<Image, RestoreError> {
@@ -114,8 +153,8 @@ impl Archiver {
 
     async fn plan_from(
         &self,
-        request: &RestoreRequest,
-        (point, source): (&Point, TopicSource),
+        point: &Point,
+        source: &TopicSource,
         image: &Image,
         topic: &TopicImage,
     ) -> Result<RestorePlan, RestoreError> {
@@ -130,47 +169,28 @@ impl Archiver {
         let replication_factor = replicas.max().unwrap_or(1).min(brokers).max(1);
 
         let mut configs = texts(image.configs.of(&ConfigResource::topic(topic.name.as_str())));
-        configs.retain(|key, value| match key.as_str() {
-            MIN_IN_SYNC_KEY => value
-                .trim()
-                .parse()
-                .is_ok_and(|count: usize| count <= replication_factor),
-            key => !DROPPED_KEYS.contains(&key),
-        });
+        configs.retain(|key, _| !DROPPED_KEYS.contains(&key.as_str()));
         configs.insert(RESTORE_FROM_KEY.to_owned(), source.to_string());
 
         let mut offsets = BTreeMap::new();
-        if request.wants_offsets {
+        if source.wants_offsets {
             offsets = self.group_offsets(&contents, &topic.name).await?;
         }
         Ok(RestorePlan {
             point: point.id,
             partitions: topic.partitions.len(),
             replication_factor,
-            size_bytes: logs_of(&contents, topic.name.as_str())
-                .iter()
-                .map(|log| log.size_bytes())
-                .sum(),
+            size_bytes: archived_bytes(&contents, topic),
             configs,
-            offsets,
+            groups: offsets.into_keys().collect(),
+            passed_over: None,
         })
     }
+}
 
-    async fn group_offsets(
-        &self,
-        contents: &Contents,
-        topic: &TopicName,
-    ) -> Result<BTreeMap<String, Vec<(i32, i64)>>, RestoreError> {
-        let committing = self.committing_producers(contents).await?;
-        let mut groups: BTreeMap<String, Vec<(i32, i64)>> = BTreeMap::new();
-
-        for log in logs_of(contents, OFFSETS_TOPIC) {
-            let mut offsets = TopicOffsets::new(topic.as_str().into());
-            self.replay(log, |batch| offsets.replay(batch)).await?;
-            for (group, partition, offset) in offsets.finish(&committing) {
-                groups.entry(group.to_string()).or_default().push((partition, offset));
-            }
-        }
-        Ok(groups)
-    }
+fn archived_bytes(contents: &Contents, topic: &TopicImage) -> u64 {
+    logs_of(contents, topic.name.as_str())
+        .iter()
+        .map(|log| log.size_bytes())
+        .sum()
 }

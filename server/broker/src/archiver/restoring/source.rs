@@ -1,11 +1,13 @@
 //! Reads the point that a topic is restored from.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use archive::commands::RestoreProblem;
-use archive::{ArchivedLog, ChoiceError, Contents, Host, Point, ReadError, SourceError, StoreError, TopicSource};
+use archive::{
+    ArchivedLog, ChoiceError, Contents, Host, Point, PointId, ReadError, SourceError, StoreError, TopicSource,
+};
 use coordinator::LoadError;
-use coordinator::archived::Commits;
+use coordinator::archived::{Commits, TopicOffsets};
 use deployment::TopicPlugins;
 use deployment::records::{DEPLOYMENTS_TOPIC, DeploymentsKey, decode_value, is_same_topic};
 use model::causes::describe;
@@ -13,7 +15,7 @@ use model::record_batch::{Batch, BatchError, Batches, DecompressionLimit, Record
 use model::{ErrorCode, ProducerId, TopicName};
 
 use crate::archiver::Archiver;
-use crate::internal_topics::TRANSACTIONS_TOPIC;
+use crate::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RestoreError {
@@ -23,6 +25,11 @@ pub(super) enum RestoreError {
     Choice(#[from] ChoiceError),
     #[error("the backup has no topic {0}")]
     NoTopic(TopicName),
+    #[error(
+        "the topic was deleted and created again, and the earlier one was larger: choose it with --at {earlier}, or the later one \
+         with --at {later}"
+    )]
+    Ambiguous { earlier: PointId, later: PointId },
     #[error("the topic needs the {needed} partitions that the backup has, and it has {found}")]
     TooFewPartitions { found: usize, needed: usize },
     #[error("the records of {0} begin at too high an offset for the restore of a single topic")]
@@ -37,6 +44,10 @@ pub(super) enum RestoreError {
     Load(#[from] LoadError),
     #[error("cannot bind the plugins of the topic: {0}")]
     Plugins(String),
+    #[error("group {0} has consumers: stop them, so that it can take its offsets")]
+    ActiveGroup(String),
+    #[error(transparent)]
+    Offsets(#[from] client::Error),
     #[error("cannot write the log: {0}")]
     Log(ErrorCode),
 }
@@ -53,7 +64,11 @@ impl RestoreError {
             cause: describe(self),
             is_lasting: !matches!(
                 self,
-                RestoreError::Read(ReadError::Store(_)) | RestoreError::Log(_) | RestoreError::Plugins(_)
+                RestoreError::Read(ReadError::Store(_))
+                    | RestoreError::Log(_)
+                    | RestoreError::Plugins(_)
+                    | RestoreError::ActiveGroup(_)
+                    | RestoreError::Offsets(_)
             ),
         }
     }
@@ -74,6 +89,25 @@ impl Archiver {
             self.replay(log, |batch| commits.replay(batch)).await?;
         }
         Ok(commits.into_producers())
+    }
+
+    /// The partitions and offsets of each group.
+    pub(super) async fn group_offsets(
+        &self,
+        contents: &Contents,
+        topic: &TopicName,
+    ) -> Result<BTreeMap<String, Vec<(i32, i64)>>, RestoreError> {
+        let committing = self.committing_producers(contents).await?;
+        let mut groups: BTreeMap<String, Vec<(i32, i64)>> = BTreeMap::new();
+
+        for log in logs_of(contents, OFFSETS_TOPIC) {
+            let mut offsets = TopicOffsets::new(topic.as_str().into());
+            self.replay(log, |batch| offsets.replay(batch)).await?;
+            for (group, partition, offset) in offsets.finish(&committing) {
+                groups.entry(group.to_string()).or_default().push((partition, offset));
+            }
+        }
+        Ok(groups)
     }
 
     /// The validator, the serdes and the partitioner that the topic of `log` had at the point.

@@ -7,7 +7,7 @@ use anyhow::Context;
 use archive::{At, Condition, Object, Point, Store, StoreError, Version};
 use bucket::Bucket;
 use bytes::Bytes;
-use cli::output::tell;
+use cli::output::{counted, tell};
 use config::Configs;
 use tokio::time::sleep;
 
@@ -46,7 +46,18 @@ impl Source {
             tell(&format!("warning: passing over point {id}: {damage}"));
         }
         let chosen = archive::choose(&listing.points, at, allows_partial);
-        chosen.cloned().with_context(|| format!("cannot restore from {url}"))
+        let chosen = chosen.with_context(|| format!("cannot restore from {url}"))?;
+
+        let newest = archive::choose(&listing.points, at, true)?;
+        if let Some(gap) = newest.gaps.first().filter(|_| newest.id != chosen.id) {
+            tell(&format!(
+                "warning: passing over the later point {}, which lacks the latest records of {}, such as {}; --allow-partial takes it",
+                newest.id,
+                counted(newest.gaps.len(), "partition"),
+                gap.name()
+            ));
+        }
+        Ok(chosen.clone())
     }
 
     pub(super) fn with_progress(self, progress: Progress) -> Self {

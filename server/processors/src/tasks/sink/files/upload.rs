@@ -30,7 +30,7 @@ struct Upload {
 }
 
 enum Outcome {
-    Done(Step),
+    Done(Box<Step>),
     /// With the number of lines, and the time that the store has taken.
     Failed(bucket::Error, u64, Duration),
 }
@@ -54,7 +54,7 @@ impl FileWriter<'_> {
             Outcome::Done(step) => {
                 self.due_since = None;
                 self.show(0, false);
-                Ok(step)
+                Ok(*step)
             }
             Outcome::Failed(error, line_count, duration) => {
                 self.note_failure(&upload, &error, duration);
@@ -79,7 +79,7 @@ impl FileWriter<'_> {
         if let Some(log_start) = pass.log_start {
             return self
                 .skip_deleted(upload.committed.clone(), log_start)
-                .map(Outcome::Done);
+                .map(|step| Outcome::Done(Box::new(step)));
         }
 
         let file = pass.file.file;
@@ -87,7 +87,7 @@ impl FileWriter<'_> {
         let mut step = Step::to(upload.committed.clone(), pass.fetch.position, pass.fetch.epoch);
         step.rejected = pass.rejected;
         if line_count == 0 {
-            return Ok(Outcome::Done(step));
+            return Ok(Outcome::Done(Box::new(step)));
         }
 
         let content = subject.parts.on_pool(move || file.finish()).await?;
@@ -114,7 +114,7 @@ impl FileWriter<'_> {
         Ok(match step {
             Ok(step) => {
                 self.note_success(upload, start.elapsed());
-                Outcome::Done(step)
+                Outcome::Done(Box::new(step))
             }
             Err(error) => Outcome::Failed(error, line_count, start.elapsed()),
         })
