@@ -154,7 +154,7 @@ mod tests {
         static BUDGET: Budget = Budget::new(3200);
         let mut caches = [2000, 0, 0].map(|bytes| BUDGET.account(Purpose::Caches).charge(bytes));
 
-        for (table_bytes, cache_bytes) in [(0, 500), (1300, 200)] {
+        for (table_bytes, cache_bytes) in [(0, 475), (1300, 175)] {
             let _table = BUDGET.account(Purpose::LookupTables).charge(table_bytes);
             for turn in 0..30 {
                 let cache = &mut caches[turn % 3];

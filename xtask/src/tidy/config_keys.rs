@@ -5,13 +5,14 @@
 
 use std::path::Path;
 
-use config::{KeySupport, Scope, all};
+use config::{ARCHIVE_PREFIX, KeySupport, Scope, all};
 
 use crate::root;
 
 const PARSERS: &str = "server/config/src";
 const TABLE: &str = "server/config/src/keys";
-const USERS: [&str; 8] = [
+const USERS: [&str; 9] = [
+    "server/bucket/src",
     "server/broker/src",
     "server/config/src",
     "server/quorum/src",
@@ -53,6 +54,7 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
         .filter(|key| !is_default(key.name))
         .chain(in_effect(Scope::Topic))
         .filter(|key| !is_read(key.name, &parsers, &users))
+        .filter(|key| !is_read_by_archive(key.name, &parsers, &users))
         .map(|key| format!("{TABLE}: {} is listed as in effect, but no code reads it", key.name))
         .collect())
 }
@@ -71,6 +73,12 @@ fn is_read(key: &str, parsers: &str, users: &str) -> bool {
             || parsers.contains(&quoted),
             |field| users.contains(&format!(".{field}")),
         )
+}
+
+/// The bucket and its TLS settings get their keys without the prefix.
+fn is_read_by_archive(key: &str, parsers: &str, users: &str) -> bool {
+    key.strip_prefix(ARCHIVE_PREFIX)
+        .is_some_and(|name| is_read(name, parsers, users))
 }
 
 #[cfg(test)]
