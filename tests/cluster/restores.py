@@ -7,7 +7,19 @@ import time
 from tests.cluster.pipeline_results import ONE_NODE, THREE_NODES
 from tests.cluster.steps import quorum
 from tests.cluster.steps.admin import Admin, config_on
-from tests.cluster.steps.backups import archive_of, back_up, copy_of, restore, run, tools_of, with_backups
+from tests.cluster.steps.backups import (
+    COMPACTED,
+    archive_of,
+    back_up,
+    command,
+    copy_of,
+    create_prices,
+    expect_prices,
+    restore,
+    run,
+    tools_of,
+    with_backups,
+)
 from tests.cluster.steps.file_sinks import FileSinks, files_in, values_of
 from tests.cluster.steps.group import Group
 from tests.cluster.steps.operator import CommandLine, Http
@@ -24,7 +36,6 @@ from tests.harness.receiver import Receiver
 
 RESTORED_AT = "millstream.restored.at.ms"
 FAST_CLEANING = {"log.cleaner.backoff.ms": 100, "log.retention.check.interval.ms": 100, "log.initial.task.delay.ms": 0}
-COMPACTED = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0, "segment.ms": 1}
 FILE = """
 topics: { orders: { partitions: 1 } }
 pipelines:
@@ -53,6 +64,14 @@ def expect_whole(cluster):
         assert not re.search("unclean|truncat", node.log()), f"{node} has lost records:\n{node.log()}"
 
 
+def wait_for_retention(cluster):
+    """Once retention has deleted from a new topic twice, it has looked at all others."""
+    fresh = Admin(cluster).create("fresh", partitions=1, configs={"retention.ms": 1})
+    for count in (1, 2):
+        fresh.write("gone")
+        until_equal(count, lambda: fresh.offset(wire.EARLIEST), "the start of the new topic")
+
+
 def send_orders(sinks, *ids):
     sinks.send((str(number), {"id": number}) for number in ids)
 
@@ -74,11 +93,7 @@ def fill(cluster, admin):
     events.leader().call("delete_records", 2, Topics=deleted, TimeoutMs=10_000)
     Group(cluster, "readers").commit(events, 4)
 
-    prices = admin.create("prices", partitions=1, replication_factor=3, configs=COMPACTED)
-    for key, value in [("a", "old"), ("b", "kept"), ("a", "new"), ("c", "last")]:
-        time.sleep(0.01)
-        prices.write(value, key=key)
-    until_equal(["kept", "new", "last"], prices.read, "the compacted topic")
+    create_prices(cluster, admin)
 
     payments = admin.create("payments", partitions=1, replication_factor=3)
     producer = RawProducer(cluster, "payer", V2)
@@ -94,7 +109,7 @@ def expect_point(copy, used_producer_id):
     equal((2, numbered(5)[2:]), (events.offset(wire.EARLIEST), events.read()), "the start and the records of events-0")
     equal(numbered(3, size=100_000), events.read(1), "the records of events-1")
     equal(4, Group(copy, "readers").committed(), "the offset of the group")
-    equal((["kept", "new", "last"], 4), (Topic(copy, "prices").read(), Topic(copy, "prices").offset()), "the compacted topic")
+    expect_prices(Topic(copy, "prices"))
     equal(["events", "payments", "prices"], sorted({"events", "payments", "prices", "later"} & {topic.name for topic in all_topics(copy)}), "the topics")
 
     assert new_producer_id(copy.brokers[0]) > used_producer_id, "a producer id is used again"
@@ -243,17 +258,41 @@ def a_restore_refuses_mistakes_and_can_be_repeated_and_keeps_old_records(cluster
         contains(restore(node, cluster, code=1), "is not empty")
         copy.start()
 
-        # Once retention has deleted an equally old record that was not restored, it has looked at both.
-        copy_admin, restored = Admin(copy), Topic(copy, "old")
-        fresh = copy_admin.create("fresh", partitions=1, configs={"retention.ms": 1})
-        for count in (1, 2):
-            fresh.write("gone")
-            until_equal(count, lambda: fresh.offset(wire.EARLIEST), "the start of the new topic")
-        equal(['"value"'], restored.read_committed(), "the records of the restored topic")
+        wait_for_retention(copy)
+        equal(['"value"'], Topic(copy, "old").read_committed(), "the records of the restored topic")
         contains(CommandLine(node).notes(), "a restore has suspended retention by time for 1 topic")
 
         run("--bootstrap", node.bootstrap, "config", "unset", "--topic", "old", RESTORED_AT)
         until(CommandLine(node).notes, "the note is gone", lambda notes: "restore" not in notes)
+
+
+@scenario
+def the_size_limit_takes_no_key_from_a_restored_log_that_waits_for_compaction(cluster, admin):
+    cluster.form(combined=1, settings=with_backups(cluster) | FAST_CLEANING)
+    stock = admin.create("stock", partitions=1, configs=COMPACTED | {"cleanup.policy": "compact,delete"})
+    for keys in ("abc", "def", *["xy"] * 5, "z"):
+        for key in keys:
+            time.sleep(0.01)
+            stock.write(key * 200_000, key=key)
+        back_up(cluster)
+
+    # The log has 1.8 MB, and its archive has 3.4 MB.
+    until_equal(9, lambda: len(stock.read()), "the records after compaction")
+    admin.configure("topics", "stock", {"retention.bytes": 1_900_000, "segment.bytes": 1 << 20})
+    back_up(cluster)
+
+    with copy_of(cluster, FAST_CLEANING | {"log.cleaner.enable": "false"}, combined=1) as copy:
+        restore(copy[1], cluster)
+        copy.start()
+        back_up(copy)
+        command(copy, "topic", "restore", "stock", "--as", "again")
+        wait_for_retention(copy)
+
+        for name in ("stock", "again"):
+            restored = Topic(copy, name)
+            equal(set("abcdefxyz"), {value[0] for value in restored.read()}, f"the keys of {name}")
+            command(copy, "config", "unset", "--topic", name, RESTORED_AT)
+            until(lambda restored=restored: restored.offset(wire.EARLIEST) > 0, f"the limit applies to {name} again")
 
 
 @scenario

@@ -1,10 +1,8 @@
 """`topic restore` brings one topic back while the cluster runs."""
 
-import time
-
 from tests.cluster.processors import upload
 from tests.cluster.steps.admin import config_on
-from tests.cluster.steps.backups import archive_of, back_up, command, copy_of, restore, with_backups
+from tests.cluster.steps.backups import archive_of, back_up, command, copy_of, create_prices, expect_prices, restore, with_backups
 from tests.cluster.steps.errors import Error
 from tests.cluster.steps.group import Group
 from tests.cluster.steps.operator import Http
@@ -16,7 +14,6 @@ from tests.harness import wire
 from tests.harness.cluster import until, until_equal
 
 FAST_CLEANING = {"log.cleaner.backoff.ms": 100}
-COMPACTED = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0, "segment.ms": 1}
 
 
 def restoring(cluster):
@@ -34,11 +31,7 @@ def a_deleted_topic_comes_back_with_its_offsets_and_configuration(cluster, admin
     command(cluster, "topic", "trim", "events", "--before", "3", "--partitions", "1", "--yes")
     Group(cluster, "readers").commit(events, 4)
 
-    prices = admin.create("prices", partitions=1, replication_factor=3, configs=COMPACTED)
-    for key, value in [("a", "old"), ("b", "kept"), ("a", "older"), ("a", "new"), ("c", "last")]:
-        time.sleep(0.01)
-        prices.write(value, key=key)
-    until_equal(["kept", "new", "last"], prices.read, "the compacted topic")
+    prices = create_prices(cluster, admin)
     first = back_up(cluster)
     events.write("later")
     last = back_up(cluster)
@@ -66,7 +59,7 @@ def a_deleted_topic_comes_back_with_its_offsets_and_configuration(cluster, admin
     equal([(2, 6), (3, 3), (0, 0)], bounds, "the offsets")
     equal(4, Group(cluster, "readers").committed(), "the offset of the group")
     equal("123456789", config_on(cluster[1], "topics", "events", "retention.ms"), "the retention")
-    equal((["kept", "new", "last"], 5), (prices.read(), prices.offset()), "the compacted topic")
+    expect_prices(prices)
 
     # The followers have it too, and the next point.
     events.leader().stop()
@@ -74,7 +67,7 @@ def a_deleted_topic_comes_back_with_its_offsets_and_configuration(cluster, admin
     equal((2, [*numbered(5)[2:], "later", "new"]), (events.offset(wire.EARLIEST), events.read()), "the records of the next leader")
     again = back_up(cluster)
     command(cluster, "topic", "restore", "prices", "--at", again, "--as", "again")
-    equal(["kept", "new", "last"], Topic(cluster, "again").read(), "the records after a second restore")
+    expect_prices(Topic(cluster, "again"))
 
 
 @scenario

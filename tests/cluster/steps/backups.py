@@ -3,12 +3,15 @@
 import contextlib
 import re
 import subprocess
+import time
 
-from tests.cluster.steps.scenario import SETTINGS
+from tests.cluster.steps.scenario import SETTINGS, equal
 from tests.harness import server as harness
-from tests.harness.cluster import WAIT_SECONDS, Cluster
+from tests.harness.cluster import WAIT_SECONDS, Cluster, until_equal
 
 POINT = re.compile(r"\d{8}T\d{6}\.\d{3}Z-[0-9a-f]{8}")
+COMPACTED = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0, "segment.ms": 1}
+PRICES = [("a", "old"), ("b", "kept"), ("a", "older"), ("a", "new"), ("c", "last")]
 
 
 def archive_of(cluster):
@@ -37,6 +40,26 @@ def command(cluster, *words, code=0):
 def back_up(cluster):
     """Returns the id of the new point."""
     return POINT.search(command(cluster, "backup", "now")).group()
+
+
+def create_prices(cluster, admin):
+    """A compacted topic. Its next point has a gap, and mostly also a record that compaction has removed since an earlier point."""
+    prices = admin.create("prices", partitions=1, replication_factor=3, configs=COMPACTED)
+    for key, value in PRICES:
+        time.sleep(0.01)
+        prices.write(value, key=key)
+        if value == "kept":
+            back_up(cluster)
+
+    until_equal(["kept", "new", "last"], prices.read, "the compacted topic")
+    return prices
+
+
+def expect_prices(restored):
+    """The replaced record is there until the restored log is compacted."""
+    values = restored.read()
+    assert values in (["kept", "new", "last"], ["old", "kept", "new", "last"]), f"{restored.name} has {values}"
+    equal(len(PRICES), restored.offset(), f"the end of {restored.name}")
 
 
 def tools_of(cluster, kind):
