@@ -151,8 +151,10 @@ impl PieceFile {
 
 impl Piece {
     pub(crate) fn name(&self, key: PartitionKey, file: PieceFile) -> String {
-        let (folder, extension) = (folder_of(key), file.extension());
-        let (base, end) = (self.base.get(), self.end.get());
+        let folder = folder_of(key);
+        let extension = file.extension();
+        let base = self.base.get();
+        let end = self.end.get();
         let epoch = self.epoch.unwrap_or_default();
         format!("{folder}/{base:020}-{end:020}-{epoch}-{}.{extension}", self.id)
     }

@@ -191,7 +191,8 @@ pub async fn verify(
     report: &mut (dyn FnMut(&Verification) + Send),
 ) -> Result<Verification, StoreError> {
     let mut state = Verification::default();
-    let (mut seen, mut damaged) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut damaged = BTreeSet::new();
 
     for point in points {
         let contents = state.note(read_contents(store, point).await)?;

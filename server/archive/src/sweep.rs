@@ -151,7 +151,8 @@ impl Sweeper {
 
     /// Also returns the size of all pieces, and notes the named objects that are missing.
     async fn find_unnamed(&self, host: &impl Host, names: &mut Names) -> Result<(Vec<String>, u64), StoreError> {
-        let (mut unnamed, mut size_bytes) = (Vec::new(), 0);
+        let mut unnamed = Vec::new();
+        let mut size_bytes = 0;
         let mut add_unnamed = |name: &str| {
             if unnamed.len() < UNNAMED_MAX {
                 unnamed.push(name.to_owned());

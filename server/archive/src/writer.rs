@@ -121,7 +121,7 @@ async fn read<D: Disk>(host: &impl Host, cut: &Cut<D>) -> Result<Listed, UploadE
             return Err(UploadError::Fenced(found.leader_epoch));
         }
         Some((Ok(found), version)) => (Some(found), Condition::Is(version)),
-        // The points keep their pieces, and the log is copied anew.
+        // The points keep their pieces, and the log is copied again from its start.
         Some((Err(DocumentError::Corrupt), version)) => (None, Condition::Is(version)),
         Some((Err(error), _)) => return Err(UploadError::Manifest(error)),
     };
@@ -175,12 +175,14 @@ impl<H: Host, D: Disk> Upload<'_, H, D> {
 
     /// Uploads the first records of `offsets`. Also returns when the first request was sent.
     async fn upload_piece(&self, offsets: Range<Offset>) -> Result<(Piece, Timestamp), UploadError> {
-        let (host, log) = (self.host, &self.cut.log);
+        let host = self.host;
+        let log = &self.cut.log;
         let available = usize::try_from(log.bytes_from(offsets.start)).unwrap_or(usize::MAX);
         let bytes_max = available.min(host.options().piece_bytes);
         let _permit = host.reserve(bytes_max).await;
 
-        let (mut records, mut arrivals) = (Vec::with_capacity(bytes_max), Arrivals::default());
+        let mut records = Vec::with_capacity(bytes_max);
+        let mut arrivals = Arrivals::default();
         let mut base = offsets.start;
         let mut end = offsets.start;
         while end < offsets.end {
@@ -222,7 +224,8 @@ impl<H: Host, D: Disk> Upload<'_, H, D> {
 
     /// Replaces the manifest. `began` is when the newest of its pieces was uploaded.
     async fn write(&mut self, log: ArchivedLog, draft: Vec<Piece>, began: Timestamp) -> Result<(), UploadError> {
-        let (host, key) = (self.host, self.cut.key);
+        let host = self.host;
+        let key = self.cut.key;
         let manifest = Manifest {
             leader_epoch: self.cut.leader_epoch,
             metadata_offset: self.cut.metadata_offset,
@@ -230,7 +233,8 @@ impl<H: Host, D: Disk> Upload<'_, H, D> {
             log,
             draft,
         };
-        let (name, content) = (manifest::name_of(key), document::encode(&manifest));
+        let name = manifest::name_of(key);
+        let content = document::encode(&manifest);
 
         let mut tried = 0;
         let version = loop {

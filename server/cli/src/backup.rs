@@ -14,7 +14,9 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::options::{ClusterArgs, OutputArgs, Session};
-use crate::output::{Table, counted, ignore_closed_pipe, joined, print_json, print_line, printable, size, tell};
+use crate::output::{
+    Progress, Table, counted, ignore_closed_pipe, joined, print_json, print_line, printable, size, tell,
+};
 use crate::time::{TIME_FORMS, now_ms, time_ms};
 
 const EXAMPLES: &str = "\
@@ -27,7 +29,6 @@ const FAILING_MAX: Duration = Duration::from_secs(20);
 const NAMED_POINTS_MAX: usize = 10;
 const LISTING_WAIT_MAX: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Opens an archive from a node's configuration file, a URL or both.
 pub type OpenArchive = fn(Option<&Path>, Option<&str>) -> anyhow::Result<Bucket>;
@@ -114,7 +115,7 @@ impl SourceArgs {
 async fn now(Session { client, context }: &Session, output: OutputArgs) -> anyhow::Result<()> {
     let asked = send(client, context, Command::TakePoint { after_ms: None }).await?.now;
     let mut failing_since = None;
-    let mut progress = Progress::new();
+    let mut progress = Progress::begin();
 
     loop {
         let after_ms = Some(asked.millis());
@@ -226,7 +227,7 @@ fn print_points(status: &Status, output: OutputArgs) -> anyhow::Result<()> {
 async fn verify(Session { client, context }: &Session, point: Option<PointId>) -> anyhow::Result<Verification> {
     let started = send(client, context, Command::Verify { point }).await?;
     let id = started.verification.map(|run| run.id);
-    let mut progress = Progress::new();
+    let mut progress = Progress::begin();
 
     loop {
         sleep(POLL_INTERVAL).await;
@@ -243,7 +244,7 @@ async fn verify(Session { client, context }: &Session, point: Option<PointId>) -
 }
 
 async fn verify_archive(bucket: &Bucket, point: Option<PointId>) -> anyhow::Result<Verification> {
-    let mut progress = Progress::new();
+    let mut progress = Progress::begin();
     let mut report = |found: &Verification| progress.tell(|| format!("{} verified", size(found.size_bytes)));
 
     let verified = archive::verify_archive(bucket, point, &mut report).await;
@@ -288,22 +289,4 @@ fn print_verification(found: &Verification, output: OutputArgs) -> anyhow::Resul
         joined(found.damaged_points.iter().rev().take(NAMED_POINTS_MAX), ", "),
     );
     Ok(())
-}
-
-/// Tells now and then that a long command is alive.
-pub(crate) struct Progress {
-    told: Instant,
-}
-
-impl Progress {
-    pub(crate) fn new() -> Self {
-        Progress { told: Instant::now() }
-    }
-
-    pub(crate) fn tell(&mut self, line: impl FnOnce() -> String) {
-        if self.told.elapsed() >= PROGRESS_INTERVAL {
-            self.told = Instant::now();
-            tell(&line());
-        }
-    }
 }

@@ -1,9 +1,12 @@
 //! Command output. Data goes to standard output, and status messages and errors go to standard error.
 
 use std::io::{self, IsTerminal, Write};
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::Value;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A table with one line for each row. Its columns are as wide as their widest cell.
 #[derive(Debug)]
@@ -100,6 +103,28 @@ pub fn print_line(line: &str) -> anyhow::Result<()> {
 pub fn tell(message: &str) {
     // A failure to write to standard error cannot be reported.
     let _ = writeln!(io::stderr().lock(), "{message}");
+}
+
+/// Tells now and then that a long command is alive.
+#[derive(Debug)]
+pub struct Progress {
+    told_at: Instant,
+}
+
+impl Progress {
+    #[must_use]
+    pub fn begin() -> Self {
+        Progress {
+            told_at: Instant::now(),
+        }
+    }
+
+    pub fn tell(&mut self, line: impl FnOnce() -> String) {
+        if self.told_at.elapsed() >= PROGRESS_INTERVAL {
+            self.told_at = Instant::now();
+            tell(&line());
+        }
+    }
 }
 
 /// A number with its noun: `1 record`, `2 records`, `2 batches`.

@@ -257,7 +257,8 @@ impl BrokerHalf {
             let is_new_epoch = (before.leader, before.leader_epoch) != (state.leader, state.leader_epoch);
             replica.on_state(state, world.now, effects);
             if replica.is_leader() {
-                let (epoch, log_end) = (replica.state().leader_epoch, replica.log().log_end_offset());
+                let epoch = replica.state().leader_epoch;
+                let log_end = replica.log().log_end_offset();
                 around.checkers.one_history.on_elected(key.1, epoch, log_end);
             }
             if is_new_epoch {

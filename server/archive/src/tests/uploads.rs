@@ -292,7 +292,7 @@ fn a_compacted_log_keeps_its_old_list_until_the_new_copy_is_whole() {
 }
 
 #[test]
-fn an_archive_of_twice_the_logs_size_is_copied_anew() {
+fn an_archive_of_twice_the_logs_size_is_copied_again() {
     let host = Memory::new();
     let mut leader = Leader::compacted();
     leader.append_each(&["a=1", "a=2", "a=3"]);

@@ -2,8 +2,8 @@
 //!
 //! - A piece is kept only if the leader's epochs confirm it, so two histories never mix.
 //! - A compacted log is kept only from its start, and only if the leader still has every tombstone after the kept part. Otherwise a
-//!   deleted key would return. It is also copied anew after an election that lost archived records, because those may have caused its gaps.
-//! - Any log is copied anew once its archive has twice its size, so that compaction and deletion reach the archive.
+//!   deleted key would return. It is also copied again after an election that lost archived records, because those may have caused its gaps.
+//! - Any log is copied again once its archive has twice its size, so that compaction and deletion reach the archive.
 //! - Small pieces at the end are uploaded again with the new records, so that a list grows with the bytes and not with the points.
 
 use std::collections::BTreeSet;

@@ -196,7 +196,8 @@ impl Archiver {
         self.claim().await?;
         self.list().await?;
 
-        let (interval, now) = (self.broker.settings().backup.interval, self.host.now());
+        let interval = self.broker.settings().backup.interval;
+        let now = self.host.now();
         let planned = self.coordinator.with_term(|term| {
             let attempt = Attempt {
                 cluster_id: self.broker.cluster_id().to_owned(),

@@ -40,7 +40,9 @@ impl Cluster for Brokers {
         };
 
         let spawn = |broker: &BrokerId| {
-            let (archiver, broker, request) = (self.archiver.clone(), *broker, request.clone());
+            let archiver = self.archiver.clone();
+            let broker = *broker;
+            let request = request.clone();
             tokio::spawn(timeout(wait, async move { archiver.send(broker, request).await }))
         };
         let mut replies = Vec::new();

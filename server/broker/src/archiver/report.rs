@@ -62,7 +62,8 @@ impl Archiver {
     }
 
     fn overdue_fault(&self, limit: Duration) -> Option<Fault> {
-        let (age, now) = (self.age(), self.broker.clock().monotonic());
+        let age = self.age();
+        let now = self.broker.clock().monotonic();
         let state = self.coordinator.state();
         let cause = match (&state.term, &state.mismatch) {
             _ if !self.is_enabled() => return None,

@@ -53,10 +53,10 @@ impl Archiver {
         };
 
         if swept.expired_points + swept.deleted_objects > 0 {
-            let (points, objects) = (swept.expired_points, swept.deleted_objects);
             info!(
-                points,
-                objects, "deleted old points and unused objects from the archive"
+                points = swept.expired_points,
+                objects = swept.deleted_objects,
+                "deleted old points and unused objects from the archive"
             );
         }
         self.list().await.map_err(|error| error.to_string())?;
@@ -90,7 +90,10 @@ impl Archiver {
             let failure = verifying
                 .unwrap_or_else(|_| Err("it has died; the server log says why".to_owned()))
                 .err();
-            archiver.update_verification(id, |run| (run.is_over, run.failure) = (true, failure));
+            archiver.update_verification(id, |run| {
+                run.is_over = true;
+                run.failure = failure;
+            });
         });
         Ok(())
     }
@@ -98,7 +101,8 @@ impl Archiver {
     async fn verify(self: Arc<Self>, id: u64, point: Option<PointId>) -> Result<(), String> {
         let mut report = |found: &Verification| {
             self.update_verification(id, |run| {
-                (run.found.pieces, run.found.size_bytes) = (found.pieces, found.size_bytes)
+                run.found.pieces = found.pieces;
+                run.found.size_bytes = found.size_bytes;
             });
         };
         let found = archive::verify_archive(&self.host, point, &mut report).await;

@@ -86,8 +86,10 @@ impl Archiver {
         damaged: BTreeSet<PieceId>,
     ) -> Reply {
         let damaged = Arc::new(damaged);
-        let (mut logs, mut failed) = (Vec::new(), Vec::new());
-        let (mut waiting, mut running) = (cuts.into_iter(), JoinSet::new());
+        let mut logs = Vec::new();
+        let mut failed = Vec::new();
+        let mut waiting = cuts.into_iter();
+        let mut running = JoinSet::new();
         let mut refusal = None;
 
         loop {
@@ -99,7 +101,8 @@ impl Archiver {
                 0
             };
             for (partition, cut) in waiting.by_ref().take(room) {
-                let (archiver, damaged) = (self.clone(), damaged.clone());
+                let archiver = self.clone();
+                let damaged = damaged.clone();
                 running.spawn(async move {
                     let uploaded = archiver.upload_cut(&partition, &cut, &damaged).await;
                     (cut.key, cut.leader_epoch, uploaded)

@@ -12,10 +12,10 @@ use model::{ErrorCode, GroupId, TopicId, TopicName, rfc3339};
 use monitor::backups::{plan_restore, send};
 use tokio::time::sleep;
 
-use crate::backup::{Progress, at_argument};
+use crate::backup::at_argument;
 use crate::config::topic_name;
 use crate::options::Session;
-use crate::output::{counted, print_line, printable, size, tell};
+use crate::output::{Progress, counted, print_line, printable, size, tell};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -146,7 +146,7 @@ async fn await_restore(
     name: &TopicName,
     id: TopicId,
 ) -> anyhow::Result<()> {
-    let mut progress = Progress::new();
+    let mut progress = Progress::begin();
     loop {
         match is_open(session, name, id).await {
             Ok(Some(true)) => return Ok(()),

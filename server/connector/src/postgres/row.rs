@@ -9,7 +9,7 @@ use super::cell::Kind;
 use super::table::{Misfit, Table};
 use crate::mapping::Readable;
 
-/// It is filled anew for each record.
+/// It is refilled for each record.
 pub(super) struct Row<'a> {
     table: &'a Table,
     kinds: &'a [Kind],

@@ -45,7 +45,8 @@ fn simulated() -> PartitionLog<SimDisk> {
 
 /// Reads one batch at a time, so that each read needs the index.
 fn read_all<D: Disk>(pinned: &PinnedLog<D>) -> Result<Vec<u8>, ReadError> {
-    let (mut offsets, mut bytes) = (pinned.offsets(), Vec::new());
+    let mut offsets = pinned.offsets();
+    let mut bytes = Vec::new();
     while !offsets.is_empty() {
         let read = pinned.read(offsets.clone(), 1)?;
         bytes.extend_from_slice(&read.bytes);

@@ -129,7 +129,8 @@ impl BrokerHalf {
             hosted.replica.hold();
         }
 
-        let (mut led, mut cuts) = (Vec::new(), Vec::new());
+        let mut led = Vec::new();
+        let mut cuts = Vec::new();
         for (key, hosted) in self.hosted.iter().filter(|(_, hosted)| hosted.replica.is_leader()) {
             let cut = self.cut(*key, &hosted.replica);
             led.push(Led {

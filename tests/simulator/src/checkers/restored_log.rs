@@ -35,7 +35,8 @@ impl RestoredLog {
         let (mut log, _) = PartitionLog::open(SimDisk::new(0), Path::new("/restored"), options, Start::default(), now)?;
         finish(restore_log(objects, archived, &mut log, now))?;
 
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let start = log.log_start_offset();
+        let end = log.log_end_offset();
         anyhow::ensure!(
             (start, end) == (archived.start, archived.end()),
             "the log reaches from {start} to {end}"
@@ -43,7 +44,8 @@ impl RestoredLog {
         let replica = Replica::open(BrokerId::new(1), log, end)?;
         let stable = replica.last_stable_offset();
 
-        let (mut batches, mut unstable) = (Vec::new(), Vec::new());
+        let mut batches = Vec::new();
+        let mut unstable = Vec::new();
         for_each_batch(replica.log(), start..end, |batch| {
             batches.push(batch.header);
             if batch.header.last_offset() >= stable {

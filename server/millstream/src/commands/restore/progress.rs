@@ -1,13 +1,11 @@
 //! Tells how much of a restore is downloaded. All its threads share it.
 
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use cli::output::tell;
+use cli::output::Progress;
 
-const INTERVAL: Duration = Duration::from_secs(5);
-
-pub(super) struct Progress {
+pub(super) struct Downloaded {
     total_bytes: u64,
     began_at: Instant,
     state: Mutex<State>,
@@ -15,18 +13,17 @@ pub(super) struct Progress {
 
 struct State {
     done_bytes: u64,
-    told_at: Instant,
+    progress: Progress,
 }
 
-impl Progress {
+impl Downloaded {
     pub(super) fn new(total_bytes: u64) -> Self {
-        let now = Instant::now();
-        Progress {
+        Downloaded {
             total_bytes,
-            began_at: now,
+            began_at: Instant::now(),
             state: Mutex::new(State {
                 done_bytes: 0,
-                told_at: now,
+                progress: Progress::begin(),
             }),
         }
     }
@@ -36,11 +33,10 @@ impl Progress {
         // The total leaves out the small objects beside the records.
         state.done_bytes = (state.done_bytes + bytes).min(self.total_bytes);
 
-        if state.told_at.elapsed() >= INTERVAL {
-            state.told_at = Instant::now();
-            let done = state.done_bytes >> 20;
+        let done = state.done_bytes >> 20;
+        state.progress.tell(|| {
             let rate = done / self.began_at.elapsed().as_secs().max(1);
-            tell(&format!("{done} of {} MiB, {rate} MiB/s", self.total_bytes >> 20));
-        }
+            format!("{done} of {} MiB, {rate} MiB/s", self.total_bytes >> 20)
+        });
     }
 }

@@ -20,7 +20,7 @@ use storage::{Disk, LogOptions, PartitionLog, RealDisk, Start};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
-use super::progress::Progress;
+use super::progress::Downloaded;
 use super::sinks;
 use super::source::Source;
 use super::target::Target;
@@ -128,7 +128,7 @@ impl Download {
         ));
 
         let work = Arc::new(Work {
-            source: source.with_progress(Progress::new(total_bytes)),
+            source: source.with_progress(Downloaded::new(total_bytes)),
             jobs: Mutex::new(jobs.into_iter()),
             founding: self.founding,
             point_time: self.point_time,

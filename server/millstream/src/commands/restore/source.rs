@@ -11,7 +11,7 @@ use cli::output::{counted, tell};
 use config::Configs;
 use tokio::time::sleep;
 
-use super::progress::Progress;
+use super::progress::Downloaded;
 
 const READ_ATTEMPTS_MAX: u32 = 6;
 /// It doubles with each attempt.
@@ -20,7 +20,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Source {
     bucket: Bucket,
     /// Set while the records are read. Before that, a failure is likelier a wrong setting than an outage.
-    progress: Option<Progress>,
+    progress: Option<Downloaded>,
     is_cancelled: AtomicBool,
 }
 
@@ -60,7 +60,7 @@ impl Source {
         Ok(chosen.clone())
     }
 
-    pub(super) fn with_progress(self, progress: Progress) -> Self {
+    pub(super) fn with_progress(self, progress: Downloaded) -> Self {
         Source {
             progress: Some(progress),
             ..self

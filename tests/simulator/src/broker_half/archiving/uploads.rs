@@ -139,7 +139,8 @@ impl Uploads {
             .extract_if(.., |cut| !self.running.contains_key(&cut.key))
             .collect();
 
-        let (point, damaged) = (*point, damaged.clone());
+        let point = *point;
+        let damaged = damaged.clone();
         for cut in cuts {
             self.begin(cut, Some(point), damaged.clone());
         }
