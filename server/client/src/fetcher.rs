@@ -10,6 +10,7 @@
 mod caught_up;
 pub(crate) mod decode;
 mod fetch;
+mod keeping;
 mod last_records;
 mod marker_scan;
 mod producers;
@@ -35,6 +36,7 @@ use fetch::{PartitionAnswer, PartitionFetch};
 pub use caught_up::CaughtUp;
 pub(crate) use caught_up::Findings;
 pub use decode::record_bytes;
+pub use keeping::{Keeping, LentRecords};
 pub use marker_scan::MarkerScan;
 pub use producers::BatchProducers;
 pub use tail::{Chunk, GRANTED_DECODED_BYTES_MAX, OutOfRange, Tail, TailOptions};
@@ -112,8 +114,8 @@ impl Default for FetchLimits {
 
 /// The result of a fetch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Fetched {
-    pub records: Vec<Record>,
+pub struct Fetched<R = Vec<Record>> {
+    pub records: R,
     /// The next offset to read.
     pub next: Offset,
     /// The latest leader epoch seen, for [`Start::Resume`] at `next` or at one of the records.
@@ -133,11 +135,11 @@ pub struct Fetched {
     pub hidden_offsets: i64,
 }
 
-impl Fetched {
+impl<R: Keeping> Fetched<R> {
     /// Whether compaction has removed any offset between the start of the fetch and `next`.
     #[must_use]
     pub fn has_gaps(&self, start: Offset) -> bool {
-        usize::try_from(self.next.since(start) - self.hidden_offsets) != Ok(self.records.len())
+        usize::try_from(self.next.since(start) - self.hidden_offsets) != Ok(self.records.count())
     }
 
     /// Whether an open transaction keeps a reader of committed records from going beyond `next`.
@@ -178,14 +180,28 @@ impl Client {
         self.fetch_until(context, partition, start, limits, false)
     }
 
-    fn fetch_until<'a>(
+    /// Like [`Client::fetch_step`], for a reader that copies the records.
+    ///
+    /// # Errors
+    /// As for [`Client::fetch`].
+    pub fn fetch_lent<'a>(
+        &'a self,
+        context: &'a CallContext,
+        partition: &'a TopicPartition,
+        start: Start,
+        limits: &'a FetchLimits,
+    ) -> Boxed<'a, Result<Fetched<LentRecords>, Error>> {
+        self.fetch_until(context, partition, start, limits, false)
+    }
+
+    fn fetch_until<'a, R: Keeping>(
         &'a self,
         context: &'a CallContext,
         partition: &'a TopicPartition,
         start: Start,
         limits: &'a FetchLimits,
         needs_records: bool,
-    ) -> Boxed<'a, Result<Fetched, Error>> {
+    ) -> Boxed<'a, Result<Fetched<R>, Error>> {
         Box::pin(async move {
             let (mut position, mut epoch) = self.locate(context, partition, start, limits.isolation).await?;
             let until = Instant::now() + limits.wait;
@@ -219,7 +235,7 @@ impl Client {
                     Err(error) if error.is_retriable() && retry.pause().await => continue,
                     Err(error) => return Err(error),
                 };
-                let decoded = answer.decode(partition, position, limits)?;
+                let decoded = answer.decode::<R>(partition, position, limits)?;
                 let Decoded { records, next, .. } = decoded;
                 epoch = epoch.max(decoded.epoch);
                 hidden_offsets += decoded.hidden_offsets;
@@ -228,7 +244,7 @@ impl Client {
                 // Aborted records that keep arriving must not prolong the call.
                 let end = answer.end.min(*first_end.get_or_insert(answer.end));
                 let is_over = left.is_zero() && (nothing_skipped || position >= end);
-                let has_advanced = !records.is_empty() || !(needs_records || nothing_skipped);
+                let has_advanced = records.count() > 0 || !(needs_records || nothing_skipped);
                 if has_advanced || is_over {
                     let producers = limits.wants_producers.then(|| BatchProducers::read(&answer.records));
                     let arrivals = if limits.wants_arrivals && self.local_id().is_none() {

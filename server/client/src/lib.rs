@@ -28,7 +28,8 @@ pub use back_off::BackOff;
 pub use call::{Client, Options, Target};
 pub use error::Error;
 pub use fetcher::{
-    BatchProducers, CaughtUp, Chunk, FetchLimits, Fetched, Isolation, MarkerScan, OutOfRange, Start, Tail, TailOptions,
+    BatchProducers, CaughtUp, Chunk, FetchLimits, Fetched, Isolation, Keeping, LentRecords, MarkerScan, OutOfRange,
+    Start, Tail, TailOptions,
 };
 pub use group_member::{GroupEvent, GroupMember, GroupMemberOptions};
 pub use network::quotas::Budget;

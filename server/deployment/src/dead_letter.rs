@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::TopicId;
-use model::record_batch::Record;
+use model::record_batch::{Headers, Record};
 use serde::{Deserialize, Serialize};
 
 pub const PREFIX: &[u8] = b"dead-letter.";
@@ -75,7 +75,11 @@ impl RedriveTarget {
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         let header = record.headers.iter().rfind(|header| header.key == REDRIVE_TARGET)?;
-        let (input, changelog) = std::str::from_utf8(header.value.as_ref()?).ok()?.split_once(':')?;
+        Self::decode(header.value.as_ref()?)
+    }
+
+    fn decode(value: &[u8]) -> Option<Self> {
+        let (input, changelog) = std::str::from_utf8(value).ok()?.split_once(':')?;
         Some(RedriveTarget {
             input: input.parse().ok()?,
             changelog: changelog.parse().ok()?,
@@ -87,7 +91,19 @@ impl RedriveTarget {
     #[inline]
     #[must_use]
     pub fn ignores(self, record: &Record) -> bool {
-        !record.headers.is_empty()
-            && Self::of(record).is_some_and(|target| target.input == self.input && target != self)
+        !record.headers.is_empty() && Self::of(record).is_some_and(|target| self.is_rival_of(target))
+    }
+
+    /// Like [`RedriveTarget::ignores`], for the headers of a borrowed record.
+    #[inline]
+    #[must_use]
+    pub fn ignores_headers(self, headers: Headers<'_>) -> bool {
+        let header = headers.filter(|header| header.key == REDRIVE_TARGET.as_bytes()).last();
+        let target = header.and_then(|header| Self::decode(header.value?));
+        target.is_some_and(|target| self.is_rival_of(target))
+    }
+
+    fn is_rival_of(self, other: Self) -> bool {
+        other.input == self.input && other != self
     }
 }

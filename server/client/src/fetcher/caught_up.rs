@@ -231,7 +231,7 @@ impl Client {
                 bytes_max,
             };
             let answer = self.fetch_one(&context, wanted, Duration::ZERO, &limits).await?;
-            let decoded = answer.decode(&question.partition, position, &limits)?;
+            let decoded = answer.decode::<Vec<_>>(&question.partition, position, &limits)?;
             match decoded.records.first() {
                 Some(record) => (question.finding.next, question.finding.behind_until) = (record.offset, Offset::MAX),
                 None if decoded.next == position => break,

@@ -9,6 +9,7 @@ use model::{Arrival, Arrivals, LeaderEpoch, Offset, Timestamp, TopicPartition};
 use protocol::messages::fetch_response::AbortedTransaction;
 
 use super::fetch::PartitionAnswer;
+use super::keeping::Keeping;
 use super::{BATCH_DECOMPRESSED, FetchLimits, Isolation};
 use crate::Error;
 
@@ -21,8 +22,8 @@ const RESERVED_RECORDS_MAX: usize = 8192;
 
 /// Decoded records and the next offset to read.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Decoded {
-    pub(crate) records: Vec<Record>,
+pub(crate) struct Decoded<R = Vec<Record>> {
+    pub(crate) records: R,
     pub(crate) next: Offset,
     /// The latest leader epoch of the batches.
     pub(super) epoch: Option<LeaderEpoch>,
@@ -32,15 +33,15 @@ pub(crate) struct Decoded {
 
 impl PartitionAnswer {
     /// Decodes the records from `position`, within `limits`.
-    pub(super) fn decode(
+    pub(super) fn decode<R: Keeping>(
         &self,
         partition: &TopicPartition,
         position: Offset,
         limits: &FetchLimits,
-    ) -> Result<Decoded, Error> {
+    ) -> Result<Decoded<R>, Error> {
         let mut decoding = self.decoding(position, limits.isolation);
         decoding.content_bytes_max = limits.bytes_max.saturating_mul(EXPANSION_MAX);
-        let read = decoding.part(limits.records_max, DECODED_BYTES_MAX);
+        let read = decoding.part_as(limits.records_max, DECODED_BYTES_MAX);
         read.map_err(|damage| damage.of(partition))
     }
 
@@ -139,17 +140,23 @@ impl<'a> Decoding<'a> {
 
     /// Decodes batches until a limit is reached. Reaching `records_max` finishes decoding.
     pub(crate) fn part(&mut self, records_max: usize, bytes_max: usize) -> Result<Decoded, CorruptBatch> {
+        self.part_as(records_max, bytes_max)
+    }
+
+    fn part_as<R: Keeping>(&mut self, records_max: usize, bytes_max: usize) -> Result<Decoded<R>, CorruptBatch> {
         let position = self.position;
         let mut decoded = Decoded {
-            records: Vec::new(),
+            records: R::default(),
             next: position,
             epoch: None,
             hidden_offsets: 0,
         };
         let mut decoded_bytes = 0;
-        while decoded.records.len() < records_max && decoded_bytes < bytes_max {
+        while decoded.records.count() < records_max && decoded_bytes < bytes_max {
             match self.batch(position, records_max, &mut decoded, &mut decoded_bytes) {
-                Ok(true) if decoded_bytes - size_of_val(&*decoded.records) > self.content_bytes_max => break,
+                Ok(true) if decoded_bytes - decoded.records.count() * size_of::<Record>() > self.content_bytes_max => {
+                    break;
+                }
                 Ok(true) => {}
                 Ok(false) => {
                     self.is_over = true;
@@ -165,17 +172,17 @@ impl<'a> Decoding<'a> {
                 }
             }
         }
-        self.is_over |= decoded.records.len() >= records_max;
+        self.is_over |= decoded.records.count() >= records_max;
         self.position = decoded.next;
         Ok(decoded)
     }
 
     /// Decodes one batch. Returns false if no complete batch remains or the record limit is reached inside it.
-    fn batch(
+    fn batch<R: Keeping>(
         &mut self,
         position: Offset,
         records_max: usize,
-        decoded: &mut Decoded,
+        decoded: &mut Decoded<R>,
         decoded_bytes: &mut usize,
     ) -> Result<bool, BatchError> {
         let Some(batch) = self.batches.next() else {
@@ -196,12 +203,6 @@ impl<'a> Decoding<'a> {
         if is_hidden {
             let first = decoded.next.get().max(header.base_offset);
             decoded.hidden_offsets += (header.next_offset().get() - first).max(0);
-        } else {
-            let ahead = header.next_offset().since(position).min(header.record_count.into());
-            let room = records_max
-                .saturating_sub(decoded.records.len())
-                .min(RESERVED_RECORDS_MAX);
-            decoded.records.reserve(usize::try_from(ahead).unwrap_or(0).min(room));
         }
         let is_whole = is_hidden || take_records(whole, position, records_max, decoded, decoded_bytes)?;
         if is_whole {
@@ -212,26 +213,29 @@ impl<'a> Decoding<'a> {
 }
 
 /// Adds the records of a batch; false if the limit was reached before its end.
-fn take_records(
+fn take_records<R: Keeping>(
     batch: Bytes,
     position: Offset,
     records_max: usize,
-    decoded: &mut Decoded,
+    decoded: &mut Decoded<R>,
     decoded_bytes: &mut usize,
 ) -> Result<bool, BatchError> {
-    for record in records(&batch, BATCH_DECOMPRESSED)? {
-        let record = record?;
+    let mut records = records(&batch, BATCH_DECOMPRESSED)?;
+    let room = records_max.saturating_sub(decoded.records.count());
+    let expected = records.remaining_from(position).min(room).min(RESERVED_RECORDS_MAX);
+    decoded.records.begin(&records, position, expected);
+
+    records.lend(|record, buffer| {
         if record.offset < position {
-            continue;
+            return true;
         }
-        if decoded.records.len() >= records_max {
-            return Ok(false);
+        if decoded.records.count() >= records_max {
+            return false;
         }
-        *decoded_bytes += record_bytes(&record);
+        *decoded_bytes += decoded.records.keep(record, buffer);
         decoded.next = record.offset.plus(1);
-        decoded.records.push(record);
-    }
-    Ok(true)
+        true
+    })
 }
 
 /// Filters out control batches and aborted transactions, each from its first offset to its abort marker (KIP-98). It needs no

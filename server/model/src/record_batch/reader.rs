@@ -29,6 +29,41 @@ pub struct RecordView<'a> {
     pub headers: Headers<'a>,
 }
 
+impl RecordView<'_> {
+    /// The size of the key, the value and the headers.
+    #[inline]
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        let length = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len);
+        let headers: usize = self.headers.map(|header| header.key.len() + length(header.value)).sum();
+        length(self.key) + length(self.value) + headers
+    }
+
+    /// The record with a share of the buffer that it is borrowed from.
+    ///
+    /// # Panics
+    /// If it is borrowed from another.
+    #[inline(always)]
+    #[must_use]
+    pub fn shared(&self, buffer: &Bytes) -> Record {
+        let share = |part: &[u8]| buffer.slice_ref(part);
+        let mut headers = Vec::new();
+        if !self.headers.is_empty() {
+            headers.extend(self.headers.map(|header| RecordHeader {
+                key: share(header.key),
+                value: header.value.map(share),
+            }));
+        }
+        Record {
+            offset: self.offset,
+            timestamp: self.timestamp,
+            key: self.key.map(share),
+            value: self.value.map(share),
+            headers,
+        }
+    }
+}
+
 /// The headers of one record, already checked, parsed again while iterating.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Headers<'a> {
@@ -68,6 +103,7 @@ impl Headers<'_> {
 impl<'a> Iterator for Headers<'a> {
     type Item = HeaderView<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<HeaderView<'a>> {
         if self.count == 0 {
             return None;
@@ -402,28 +438,43 @@ impl Records {
         count.min((self.payload.len() - self.at) / RECORD_BYTES_MIN)
     }
 
+    /// Like [`Records::remaining`], for those at or above an offset.
+    #[must_use]
+    pub fn remaining_from(&self, offset: Offset) -> usize {
+        let offsets = usize::try_from(self.header.next_offset().since(offset)).unwrap_or(0);
+        self.remaining().min(offsets)
+    }
+
     #[inline(always)]
     fn step(&mut self, index: i32) -> Result<Record, BatchError> {
         let mut rest = &self.payload[self.at..];
         let before = rest.len();
         let raw = take_record(&mut rest, index)?;
         self.at += before - rest.len();
-        let view = raw.view(&self.header, index)?;
-        let share = |part: &[u8]| self.payload.slice_ref(part);
-        let mut headers = Vec::new();
-        if !view.headers.is_empty() {
-            headers.extend(view.headers.map(|header| RecordHeader {
-                key: share(header.key),
-                value: header.value.map(share),
-            }));
+        Ok(raw.view(&self.header, index)?.shared(&self.payload))
+    }
+
+    /// Lends the next records to `take`, each with its buffer, until it returns false. That record stays the next. Returns whether the
+    /// batch has ended.
+    ///
+    /// # Errors
+    /// If a record is malformed or bytes follow the last one.
+    #[inline]
+    pub fn lend(&mut self, mut take: impl FnMut(RecordView<'_>, &Bytes) -> bool) -> Result<bool, BatchError> {
+        while self.next_index < self.header.record_count {
+            let mut rest = &self.payload[self.at..];
+            let record = take_record(&mut rest, self.next_index)?.view(&self.header, self.next_index)?;
+            if !take(record, &self.payload) {
+                return Ok(false);
+            }
+            self.at = self.payload.len() - rest.len();
+            self.next_index += 1;
         }
-        Ok(Record {
-            offset: view.offset,
-            timestamp: view.timestamp,
-            key: view.key.map(share),
-            value: view.value.map(share),
-            headers,
-        })
+
+        if self.at < self.payload.len() {
+            return Err(BatchError::TrailingBytes(self.header.record_count));
+        }
+        Ok(true)
     }
 }
 

@@ -9,7 +9,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use client::{FetchLimits, Fetched, Isolation, Start};
+use client::{FetchLimits, Fetched, Isolation, LentRecords, Start};
 use deployment::operation::TimeSource;
 use model::causes::describe;
 use model::{ErrorCode, LeaderEpoch, Monotonic, Offset, TopicPartition};
@@ -199,8 +199,9 @@ impl Job {
         let mut has_waited = false;
         // Each round adds rows to a step or finds an input at its end.
         loop {
-            for reader in readers.iter_mut().filter(|reader| reader.step.is_none()) {
-                reader.step = reader.steps.next(size.rows(), size.bytes());
+            let targeted = readers.iter_mut().zip(self.inputs.redrive_targets);
+            for (reader, target) in targeted.filter(|(reader, _)| reader.step.is_none()) {
+                reader.step = reader.steps.next(size.rows(), size.bytes(), target);
             }
             let unknown = readers
                 .iter()
@@ -254,7 +255,7 @@ impl Job {
         &self,
         readers: &[Reader],
         deadline: Option<Monotonic>,
-    ) -> (usize, Result<Fetched, client::Error>) {
+    ) -> (usize, Result<Fetched<LentRecords>, client::Error>) {
         let now = client::clock::monotonic();
         // A fetch waits whole milliseconds, and must not return before the deadline.
         let wait = deadline
@@ -269,7 +270,12 @@ impl Job {
         }
     }
 
-    async fn fetch(&self, input: usize, reader: &Reader, wait: Duration) -> Result<Fetched, client::Error> {
+    async fn fetch(
+        &self,
+        input: usize,
+        reader: &Reader,
+        wait: Duration,
+    ) -> Result<Fetched<LentRecords>, client::Error> {
         let limits = FetchLimits {
             records_max: FETCH_RECORDS_MAX,
             bytes_max: FETCH_BYTES_MAX,
@@ -281,11 +287,16 @@ impl Job {
         let (parts, start) = (&self.parts, Start::Resume(reader.steps.fetch_position(), reader.epoch));
         parts
             .client
-            .fetch_step(&self.owner, &self.inputs.partitions[input], start, &limits)
+            .fetch_lent(&self.owner, &self.inputs.partitions[input], start, &limits)
             .await
     }
 
-    fn take(&self, readers: &mut [Reader], input: usize, fetched: Result<Fetched, client::Error>) -> Result<(), Halt> {
+    fn take(
+        &self,
+        readers: &mut [Reader],
+        input: usize,
+        fetched: Result<Fetched<LentRecords>, client::Error>,
+    ) -> Result<(), Halt> {
         let position = readers[input].steps.fetch_position();
         let stop = match &fetched {
             Ok(fetched) if fetched.is_held_back() => Stop::OpenTransaction,
@@ -294,7 +305,7 @@ impl Job {
         readers[input].is_compacted |= fetched.as_ref().is_ok_and(|fetched| fetched.has_gaps(position));
         let (records, next, end) = match fetched {
             Ok(Fetched {
-                mut records,
+                records,
                 next,
                 epoch,
                 end,
@@ -303,7 +314,7 @@ impl Job {
                 ..
             }) => {
                 if let Some(budget) = self.budget(QuotaKind::FetchedBytes) {
-                    budget.charge(records.iter().map(|it| it.size_bytes()).sum());
+                    budget.charge(records.size_bytes());
                 }
                 readers[input].steps.add_arrivals(&arrivals);
                 readers[input].epoch = epoch;
@@ -316,7 +327,6 @@ impl Job {
                 }
                 // The records of an open transaction count as lag.
                 self.entry.set_end(input, high_watermark);
-                records.retain(|record| !self.inputs.redrive_targets[input].ignores(record));
                 (records, next, end)
             }
             // The state includes the lost records, so the task cannot just go back and read the new ones.
@@ -336,7 +346,7 @@ impl Job {
                 readers[input].epoch = None;
                 readers[input].gaps.push(position..log_start);
                 self.report_deleted(&self.inputs.partitions[input], position, log_start);
-                (Vec::new(), log_start, log_start)
+                (LentRecords::default(), log_start, log_start)
             }
             Err(client::Error::OutOfRange { log_end, .. }) => {
                 self.entry.set_end(input, log_end);

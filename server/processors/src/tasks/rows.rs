@@ -3,7 +3,9 @@
 //! Small fetches stay in the processor's cache, and large steps save plugin work. With a backlog, a step therefore
 //! takes several fetches. It never waits for records that have yet to be produced.
 
-use model::record_batch::Record;
+use client::LentRecords;
+use deployment::dead_letter::RedriveTarget;
+use model::record_batch::RecordView;
 use model::{Arrivals, Offset, PartitionIndex};
 use plugin::schemas::Decoder;
 use plugin::{Batch, BatchBuilder};
@@ -54,7 +56,7 @@ pub(super) struct Steps {
     start: Offset,
     position: Offset,
     /// The rest of the last fetch, which ended at `fetched`.
-    records: std::vec::IntoIter<Record>,
+    records: LentRecords,
     fetched: Offset,
     has_backlog: bool,
     /// When the records from `start` on arrived.
@@ -71,7 +73,7 @@ impl Steps {
             builder: BatchBuilder::new(input, partition, position),
             start: position,
             position,
-            records: Vec::new().into_iter(),
+            records: LentRecords::default(),
             fetched: position,
             has_backlog: false,
             arrivals: Arrivals::default(),
@@ -95,14 +97,15 @@ impl Steps {
     }
 
     pub(super) fn has_more(&self) -> bool {
-        self.has_backlog || self.records.len() > 0
+        self.has_backlog || !self.records.is_empty()
     }
 
     /// Takes a fetch that ended at `next`, of a partition that can be read up to `end`.
-    pub(super) fn add(&mut self, records: Vec<Record>, next: Offset, end: Offset) {
+    pub(super) fn add(&mut self, records: LentRecords, next: Offset, end: Offset) {
         debug_assert_eq!(self.records.len(), 0, "the last fetch has been used");
         self.has_backlog = self.position < next && next < end;
-        (self.records, self.fetched) = (records.into_iter(), next);
+        self.records = records;
+        self.fetched = next;
     }
 
     pub(super) fn add_arrivals(&mut self, arrivals: &Arrivals) {
@@ -115,41 +118,52 @@ impl Steps {
         !self.builder.is_empty()
     }
 
-    /// Returns a step once it has reached a limit or the end of the input. Its last row may exceed `bytes_max`.
-    pub(super) fn next(&mut self, rows_max: usize, bytes_max: usize) -> Option<Step> {
-        while let Some(record) = self.records.as_slice().first() {
-            if record.offset < self.position {
-                // Only a malformed batch has offsets that do not increase.
-                warn!(partition = %self.partition, offset = %record.offset, "skipping a record with an out-of-order offset");
-            } else {
-                if self.builder.is_empty() {
-                    self.builder = BatchBuilder::new(self.input, self.partition, record.offset);
-                    if self.has_backlog {
-                        self.builder.reserve(rows_max, bytes_max + LAST_ROW_BYTES);
-                    }
-                }
-                let is_full = match self.tombstones {
-                    Some(1..TOMBSTONE_RUN_MAX) => self.builder.arena_bytes() >= bytes_max + TOMBSTONE_BYTES_MAX,
-                    _ => self.builder.len() >= rows_max || self.builder.arena_bytes() >= bytes_max,
-                };
-                if is_full || !push(&mut self.builder, record) {
-                    assert!(!self.builder.is_empty(), "a record is smaller than an arena");
-                    self.position = record.offset;
-                    return Some(self.finish());
-                }
-                self.position = record.offset.plus(1);
-                self.tombstones = self
-                    .tombstones
-                    .map(|run| if record.value.is_none() { run + 1 } else { 0 });
-            }
-            self.records.next();
+    /// Returns a step once it has reached a limit or the end of the input. Its last row may exceed `bytes_max`. It leaves out the redriven
+    /// copies that `target` ignores.
+    pub(super) fn next(&mut self, rows_max: usize, bytes_max: usize, target: RedriveTarget) -> Option<Step> {
+        let mut records = std::mem::take(&mut self.records);
+        records.take_while(|record| target.ignores_headers(record.headers) || self.take(record, rows_max, bytes_max));
+        if !records.is_empty() {
+            self.records = records;
+            return Some(self.finish());
         }
-        // An idle task would otherwise keep the room for its last fetch.
-        self.records = std::vec::IntoIter::default();
+
         self.position = self.position.max(self.fetched);
         // A step without rows moves the position past a gap, which should not wait for the next row.
         let waits = self.has_backlog && !self.builder.is_empty();
         (self.start < self.position && !waits).then(|| self.finish())
+    }
+
+    /// Returns false if the step ends before this record.
+    #[inline]
+    fn take(&mut self, record: RecordView<'_>, rows_max: usize, bytes_max: usize) -> bool {
+        if record.offset < self.position {
+            // Only a malformed batch has offsets that do not increase.
+            warn!(partition = %self.partition, offset = %record.offset, "skipping a record with an out-of-order offset");
+            return true;
+        }
+        if self.builder.is_empty() {
+            self.builder = BatchBuilder::new(self.input, self.partition, record.offset);
+            if self.has_backlog {
+                self.builder.reserve(rows_max, bytes_max + LAST_ROW_BYTES);
+            }
+        }
+
+        let is_full = match self.tombstones {
+            Some(1..TOMBSTONE_RUN_MAX) => self.builder.arena_bytes() >= bytes_max + TOMBSTONE_BYTES_MAX,
+            _ => self.builder.len() >= rows_max || self.builder.arena_bytes() >= bytes_max,
+        };
+        if is_full || !push(&mut self.builder, record) {
+            assert!(!self.builder.is_empty(), "a record is smaller than an arena");
+            self.position = record.offset;
+            return false;
+        }
+
+        self.position = record.offset.plus(1);
+        self.tombstones = self
+            .tombstones
+            .map(|run| if record.value.is_none() { run + 1 } else { 0 });
+        true
     }
 
     fn finish(&mut self) -> Step {
@@ -168,43 +182,44 @@ impl Steps {
     }
 }
 
-fn push(builder: &mut BatchBuilder, record: &Record) -> bool {
-    let headers = record
-        .headers
-        .iter()
-        .map(|header| (&header.key[..], header.value.as_deref()));
-    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+#[inline]
+fn push(builder: &mut BatchBuilder, record: RecordView<'_>) -> bool {
+    let headers = record.headers.map(|header| (header.key, header.value));
     builder
-        .push(record.offset, record.timestamp, key, value, headers)
+        .push(record.offset, record.timestamp, record.key, record.value, headers)
         .is_ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bytes::Bytes;
-    use model::Timestamp;
-    use model::record_batch::RecordHeader;
+    use model::record_batch::{self, BatchOptions, DecompressionLimit, Records};
+    use model::{Timestamp, TopicId};
 
-    fn record(offset: i64, key: Option<&'static str>) -> Record {
-        Record {
-            offset: Offset::new(offset),
-            timestamp: Timestamp::from_millis(offset * 10),
-            key: key.map(|key| Bytes::from_static(key.as_bytes())),
-            value: None,
-            headers: vec![RecordHeader {
-                key: Bytes::from_static(b"h"),
-                value: None,
-            }],
-        }
+    const TARGET: RedriveTarget = RedriveTarget {
+        input: TopicId::ZERO,
+        changelog: TopicId::ZERO,
+    };
+
+    fn record(offset: i64, key: Option<&str>, value: Option<&str>) -> Records {
+        let mut batch = record_batch::BatchBuilder::new(BatchOptions {
+            base_offset: Offset::new(offset),
+            ..BatchOptions::default()
+        });
+        let header = ("h", None);
+        let time = Timestamp::from_millis(offset * 10);
+        batch
+            .append(time, key.map(str::as_bytes), value.map(str::as_bytes), &[header])
+            .unwrap();
+        record_batch::records(&batch.build().unwrap(), DecompressionLimit::DEFAULT).unwrap()
     }
 
     /// Adds a fetch and returns the steps that it completes, as their offsets and their next position.
     fn add(steps: &mut Steps, offsets: &[i64], [next, end]: [i64; 2], limits: [usize; 2]) -> Vec<(Vec<i64>, i64)> {
-        let records = offsets.iter().map(|offset| record(*offset, Some("k"))).collect();
+        let records = offsets.iter().map(|offset| record(*offset, Some("k"), None)).collect();
         steps.add(records, Offset::new(next), Offset::new(end));
         let offsets = |step: &Step| step.batch.rows().map(|row| row.offset().get()).collect();
-        let steps = std::iter::from_fn(|| steps.next(limits[0], limits[1]));
+        let steps = std::iter::from_fn(|| steps.next(limits[0], limits[1], TARGET));
         steps.map(|step| (offsets(&step), step.next.get())).collect()
     }
 
@@ -237,12 +252,9 @@ mod tests {
     fn a_step_can_go_on_until_the_row_after_its_tombstones() {
         let mut steps = Steps::new(0, PartitionIndex::new(0), Offset::ZERO);
         steps.look_past_tombstones();
-        let with_value = |offset| Record {
-            value: (offset == 0 || offset > 2).then(Bytes::new),
-            ..record(offset, Some("k"))
-        };
+        let with_value = |offset| record(offset, Some("k"), (offset == 0 || offset > 2).then_some(""));
         steps.add((0..7).map(with_value).collect(), Offset::new(7), Offset::new(7));
-        let sizes = std::iter::from_fn(|| Some(steps.next(2, 100)?.batch.len()));
+        let sizes = std::iter::from_fn(|| Some(steps.next(2, 100, TARGET)?.batch.len()));
         assert_eq!(Vec::from_iter(sizes), [4, 2, 1]);
     }
 
@@ -253,10 +265,10 @@ mod tests {
 
     #[test]
     fn nulls_headers_and_times_stay_as_they_are() {
-        let records = vec![record(7, None)];
+        let records = LentRecords::from_iter([record(7, None, None)]);
         let mut steps = Steps::new(0, PartitionIndex::new(2), Offset::new(7));
         steps.add(records, Offset::new(8), Offset::new(8));
-        let step = steps.next(9, 100).unwrap();
+        let step = steps.next(9, 100, TARGET).unwrap();
         let row = step.batch.row(0);
         assert_eq!((row.key(), row.value(), row.timestamp().millis()), (None, None, 70));
         assert_eq!(row.headers().collect::<Vec<_>>(), [(&b"h"[..], None)]);

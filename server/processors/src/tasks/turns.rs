@@ -5,10 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use client::fetcher::record_bytes;
+use client::fetcher::LentRecords;
 use futures_util::FutureExt;
 use memory::Turn;
-use model::record_batch::Record;
 use streams::Task;
 use tokio::task::JoinSet;
 use tokio::task::coop::unconstrained;
@@ -32,8 +31,8 @@ pub(super) struct TaskTurn {
     pub(super) has_waited: bool,
 }
 
-pub(super) fn need_turn(records: &[Record]) -> bool {
-    records.iter().map(record_bytes).sum::<usize>() > LIGHT_FETCH_BYTES_MAX
+pub(super) fn need_turn(records: &LentRecords) -> bool {
+    records.decoded_bytes() > LIGHT_FETCH_BYTES_MAX
 }
 
 impl TaskTurn {
