@@ -110,8 +110,7 @@ impl Writer<'_> {
         if let Some(object) = object {
             for field in object.children() {
                 self.budget.charge(edits.len() + field.raw_name().len())?;
-                let name = field.name();
-                let Some(at) = edits.iter().position(|edit| name == edit.name) else {
+                let Some(at) = edits.iter().position(|edit| field.is_named(edit.name)) else {
                     self.comma(&mut is_first);
                     self.out.extend_from_slice(field.raw_name());
                     self.out.push(b':');

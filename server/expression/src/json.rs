@@ -115,6 +115,16 @@ impl<'a> Json<'a> {
         unquoted(self.raw_name(), self.tokens[0].is_name_escaped)
     }
 
+    #[inline(always)]
+    pub(crate) fn is_named(self, name: &str) -> bool {
+        let token = &self.tokens[0];
+        if token.is_name_escaped {
+            return self.name() == name;
+        }
+        let length = (token.name_end - token.name_start) as usize;
+        length == name.len() + 2 && self.raw_name()[1..length - 1] == *name.as_bytes()
+    }
+
     /// The content of a string.
     pub(crate) fn text(self) -> Cow<'a, str> {
         unquoted(self.raw(), self.tokens[0].is_escaped)
@@ -142,13 +152,8 @@ impl<'a> Json<'a> {
         let (mut found, mut cost) = (None, 0);
         for field in self.children() {
             let token = &field.tokens[0];
-            let length = (token.name_end - token.name_start) as usize;
-            let is_named = match token.is_name_escaped {
-                false => length == name.len() + 2 && field.raw_name()[1..length - 1] == *name.as_bytes(),
-                true => field.name() == name,
-            };
-            cost += length;
-            if is_named {
+            cost += (token.name_end - token.name_start) as usize;
+            if field.is_named(name) {
                 found = Some(field);
             }
         }

@@ -15,6 +15,8 @@ use crate::time_text;
 
 /// How deep an operation goes into lists and maps. JSON that is only passed on can be deeper.
 const NESTING_MAX: usize = 64;
+/// Searching so many fields for a name is quicker than an index of them.
+const SEARCHED_FIELDS_MAX: usize = 16;
 
 pub(crate) type Entry<'a> = (Value<'a>, Value<'a>);
 
@@ -316,11 +318,16 @@ pub(crate) fn last_of_each<'a>(
     fields: impl Iterator<Item = Result<(Cow<'a, str>, Value<'a>), Error>>,
     budget: &Budget,
 ) -> Result<Vec<Entry<'a>>, Error> {
-    let (mut entries, mut places) = (Vec::<Entry<'a>>::new(), BTreeMap::new());
+    let (mut entries, mut places) = (Vec::<Entry<'a>>::with_capacity(SEARCHED_FIELDS_MAX), BTreeMap::new());
     for field in fields {
         let (name, item) = field?;
         budget.charge(VALUE_COST + name.len() + item.cost())?;
-        let place = *places.entry(name.clone()).or_insert(entries.len());
+        let mut first = entries.iter().take(SEARCHED_FIELDS_MAX);
+        let place = match first.position(|(known, _)| matches!(known, Value::Text(known) if *known == name)) {
+            Some(place) => place,
+            None if entries.len() < SEARCHED_FIELDS_MAX => entries.len(),
+            None => *places.entry(name.clone()).or_insert(entries.len()),
+        };
         if place < entries.len() {
             entries[place].1 = item;
         } else {
