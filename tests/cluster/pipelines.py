@@ -118,6 +118,36 @@ def repartition_topic_is_trimmed_and_goes_with_its_pipeline(cluster, _admin):
     pipelines.expect([], results)
 
 
+@scenario
+def partial_results_cross_the_repartition_topic_through_an_edit_and_a_kill(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    file = REVENUE_TOPICS + REVENUE_PIPELINE.replace("    late_topic: late-orders\n", "").replace("    idle_after: 10s\n", "")
+    pipelines.apply(REVENUE_TOPICS)
+    pipelines.writer.write([Record("countries", 0, "DE", {"name": COUNTRIES["DE"]})])
+    pipelines.writer.write([order(number % 6, 0) for number in range(3000)])
+    pipelines.apply(file)
+    pipelines.wait("revenue", "has read the orders", lambda status: status["steps"][0]["received"] == 3000)
+
+    crossed = sum(partition["end"] for partition in pipelines.api("GET", "topics/revenue.per-minute.repartition")["partitions"])
+    assert crossed < 1000, f"{crossed} records have crossed the repartition topic"
+
+    version = pipelines.status("revenue")["version"]
+    pipelines.apply(file)
+    equal(version, pipelines.status("revenue")["version"], "the version after the same file")
+
+    edited = file.replace("orders: count()", "highest: max(value.order.total)").replace("minute: window.start", "highest: value.highest")
+    pipelines.apply(edited)
+    pipelines.writer.write([order(number % 6, 0, cents=50) for number in range(600)])
+    cluster[1].kill()
+    cluster[1].start()
+    pipelines.wait("revenue", "runs again", lambda status: (status["state"], status["steps"][0]["received"]) == ("running", 3600))
+    pipelines.command("pipeline", "close-windows", "revenue")
+
+    result = "DE", {"country": "Germany", "highest": 0.5, "revenue": 3300}
+    status = pipelines.expect(["revenue"], {"revenue-by-country": Expected([result])})["revenue"]
+    equal([3600, 3600, 3600, 1, 1], [step["received"] for step in status["steps"]], "received")
+
+
 CLICKS = """
 pipelines:
   NAME:

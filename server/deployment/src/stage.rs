@@ -14,9 +14,9 @@ use std::fmt::Display;
 
 use bytes::Bytes;
 use model::{Timestamp, TopicName};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
-use crate::operation::JoinKind;
+use crate::operation::{JoinKind, WindowSpec};
 use crate::records::ProcessorName;
 use crate::string_encoded::text;
 use plugin::batch::Batch;
@@ -24,6 +24,7 @@ use plugin::error::{CallError, Rejection};
 use plugin::host::{Digest, ModuleLimits};
 use plugin::output::{Output, OutputRow};
 use plugin::schemas::OutputSchema;
+use plugin::window_aggregator::WindowAggregator;
 
 /// The store of a `dedupe` step.
 pub const DEDUPE_STORE: &str = "kept";
@@ -63,21 +64,65 @@ pub struct Stage {
     /// The latest schemas of the pipeline's inputs when it was applied. The steps see other versions of those subjects through them.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub reader_schemas: Vec<OutputSchema>,
+    /// Set if it sends partial results to the aggregate behind its repartition topic, in place of the records.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub combining: Option<Combining>,
+}
+
+/// What a stage knows of the aggregate that it combines records for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Combining {
+    pub window: WindowSpec,
+    /// See [`StateAction::Aggregate`].
+    pub fields: Vec<(String, String)>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub layout: Option<Layout>,
+    /// The records of a larger partial result are sent as they are.
+    pub bytes_max: usize,
 }
 
 /// What the processor's input is.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Source {
     Topic {
         /// The expression for the event time. Without one, it is the record's timestamp.
         time: Option<String>,
     },
+    #[serde(alias = "combined")]
     Repartition {
         /// One writer for each topic of `from` or else one, and then the right side of a join.
         writers: Vec<Writer>,
         order: Order,
     },
+}
+
+/// Release 0.3.0 would make dead letters of partial results. It does not know the type `combined`, so it runs no such task.
+impl Serialize for Source {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        #[serde(tag = "type", rename_all = "snake_case")]
+        enum Stored<'a> {
+            Topic { time: Option<&'a str> },
+            Repartition { writers: &'a [Writer], order: Order },
+            Combined { writers: &'a [Writer], order: Order },
+        }
+
+        let stored = match *self {
+            Source::Topic { ref time } => Stored::Topic { time: time.as_deref() },
+            Source::Repartition { ref writers, order } if self.has_partials() => Stored::Combined { writers, order },
+            Source::Repartition { ref writers, order } => Stored::Repartition { writers, order },
+        };
+        stored.serialize(serializer)
+    }
+}
+
+impl Source {
+    /// Whether it can have partial results among its records.
+    #[must_use]
+    pub fn has_partials(&self) -> bool {
+        matches!(self, Source::Repartition { writers, .. } if writers.iter().any(|writer| writer.combines))
+    }
 }
 
 /// A processor that writes to a repartition topic. It has one task for each partition of its input.
@@ -90,6 +135,9 @@ pub struct Writer {
     /// Set if several writers have the same side. See [`Writer::sides`].
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub side: Option<u8>,
+    /// Whether its stage has [`Stage::combining`].
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub combines: bool,
 }
 
 impl Writer {
@@ -484,6 +532,8 @@ pub enum Fate {
 pub struct StageSteps {
     pub before: Option<Box<dyn Steps>>,
     pub after: Option<Box<dyn Steps>>,
+    /// The aggregator of the next stage, for [`Stage::combining`].
+    pub combiner: Option<Box<dyn WindowAggregator>>,
 }
 
 /// The latest value of each key in a compacted topic.

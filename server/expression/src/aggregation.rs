@@ -40,6 +40,7 @@ use part::Part;
 const VERSION: u8 = 1;
 /// More parts than the fields of any file have, with those that edits leave unused.
 const PARTS_MAX: usize = 1 << 18;
+const COUNT_BYTES_MAX: usize = 10;
 
 pub(crate) const AGGREGATE_FUNCTIONS: [&str; 10] = [
     "count",
@@ -106,6 +107,15 @@ pub struct Aggregator {
     /// The fewest parts that a stored accumulator has.
     parts_min: usize,
     fields: Vec<Field>,
+}
+
+/// What an accumulator holds at most, if the members of its exact sets are stored elsewhere.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Capacity {
+    /// The size of its counts and sketches.
+    pub sketch_bytes: usize,
+    /// The number of values, whose size depends on the records.
+    pub values: usize,
 }
 
 #[derive(Debug)]
@@ -180,6 +190,23 @@ impl Aggregator {
     #[must_use]
     pub fn depends_on_order(&self) -> bool {
         self.parts.iter().any(|part| matches!(part, Part::First | Part::Last))
+    }
+
+    /// What an accumulator can grow to. `None` if that has no limit, or if the result depends on the order of the records.
+    #[must_use]
+    pub fn capacity(&self) -> Option<Capacity> {
+        let mut capacity = Capacity::default();
+        for part in &self.parts {
+            match part {
+                Part::First | Part::Last | Part::Top(top::Size { has_ties: true, .. }) => return None,
+                Part::Top(size) => capacity.values += size.count,
+                Part::Sum | Part::Min | Part::Max => capacity.values += 1,
+                Part::Distinct => capacity.sketch_bytes += sketch::DISTINCT_BYTES_MAX,
+                Part::Buckets => capacity.sketch_bytes += sketch::BUCKETS_BYTES_MAX,
+                Part::Count | Part::ExactDistinct | Part::Unused => capacity.sketch_bytes += COUNT_BYTES_MAX,
+            }
+        }
+        Some(capacity)
     }
 
     /// An accumulator without records. It can be used again and again, which saves allocations.
@@ -280,29 +307,44 @@ impl Accumulator {
         merged.ok_or_else(damaged)
     }
 
-    /// Adds the accumulator of one record, and only counts the members of exact sets. `insert` keeps them by the number of their set,
+    /// Adds the accumulator of some records, and only counts the members of exact sets. `insert` keeps them by the number of their set,
     /// and tells whether one is new. An accumulator that has counted can no longer be merged with another.
+    ///
+    /// The other one may be from before or after an edit of the fields. Only the parts that both have count.
     ///
     /// # Errors
     /// As for [`Accumulator::merge`], or if `insert` gives `None`.
     pub fn merge_counting(
         &mut self,
-        record: &[u8],
+        records: &[u8],
         insert: &mut dyn FnMut(u32, [u8; 8]) -> Option<bool>,
     ) -> Result<(), Error> {
-        let merged = read_parts(record, self.parts_min..=self.parts.len(), |at, other| {
-            let (part, bytes) = &mut self.parts[at];
-            if other.is_empty() || !matches!(part, Part::ExactDistinct) {
-                return part.merge(bytes, other, &mut self.scratch);
+        self.count_in(records, insert).ok_or_else(damaged)
+    }
+
+    fn count_in(&mut self, records: &[u8], insert: &mut dyn FnMut(u32, [u8; 8]) -> Option<bool>) -> Option<()> {
+        let mut rest = records.strip_prefix(&[VERSION])?;
+        for (set, (part, bytes)) in (0..).zip(&mut self.parts) {
+            if rest.is_empty() {
+                break;
+            }
+            let other = varint::read_bytes(&mut rest)?;
+            if !matches!(part, Part::ExactDistinct) {
+                part.merge(bytes, other, &mut self.scratch)?;
+                continue;
             }
 
-            if insert(u32::try_from(at).ok()?, other.try_into().ok()?)? {
-                let count = sketch::distinct_count(bytes).unsigned_abs();
-                sketch::write_counted(count + 1, bytes);
+            let (members, []) = other.as_chunks() else {
+                return None;
+            };
+            for member in members {
+                if insert(set, *member)? {
+                    let count = sketch::distinct_count(bytes).unsigned_abs();
+                    sketch::write_counted(count + 1, bytes);
+                }
             }
-            Some(())
-        });
-        merged.ok_or_else(damaged)
+        }
+        Some(())
     }
 
     /// Appends the stored form.

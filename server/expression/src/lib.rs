@@ -20,7 +20,7 @@ mod time;
 mod time_text;
 mod value;
 
-pub use aggregation::{Accumulator, Aggregation, Aggregator, Group, Index};
+pub use aggregation::{Accumulator, Aggregation, Aggregator, Capacity, Group, Index};
 pub use budget::Budget;
 pub use compile::{Scope, nearest};
 pub use error::{CompileError, Error};

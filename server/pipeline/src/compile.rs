@@ -235,6 +235,7 @@ impl Compiler<'_> {
             processor: draft.name.clone(),
             input: draft.deployment.input.clone(),
             side: (left_count > 1).then_some(u8::from(index >= left_count)),
+            combines: false,
         };
         let writers = drafts.iter().enumerate().map(writer).collect();
         let reader = Draft::new(self.pipeline, name, &topic, Source::Repartition { writers, order });
@@ -366,6 +367,7 @@ impl Draft {
                 keeps_keyless: false,
                 merges_versions: false,
                 reader_schemas: Vec::new(),
+                combining: None,
             },
         }
     }

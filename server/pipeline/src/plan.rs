@@ -3,6 +3,7 @@
 //! State fits as long as its records would have the same keys, times and windows. Steps without state may change what
 //! reaches it from now on, which is the purpose of editing them.
 
+mod combining;
 mod layout;
 mod outline;
 #[cfg(test)]
@@ -17,6 +18,7 @@ use deployment::{Deployment, ProcessorName};
 use streams::TaskOptions;
 use streams::changelog::Progress;
 
+pub use self::combining::{combine, combines};
 pub use self::layout::keep_layouts;
 use self::outline::{Outline, State, Stateless, is_same_config};
 use crate::duration::shown;
@@ -34,7 +36,7 @@ pub enum Edit {
 }
 
 /// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
-/// `owner`, `first_partitions`, `first_offsets`, `changelog_id`, `topic_plugins`, `stores_typed_keys` and `layout`.
+/// `owner`, `first_partitions`, `first_offsets`, `changelog_id`, `topic_plugins`, `stores_typed_keys`, `layout` and what [`combine`] adds.
 #[must_use]
 pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
     if definitions(current) == definitions(wanted) {
@@ -88,8 +90,8 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
         topic_plugins: None,
         stage: deployment.stage.clone().map(|stage| Stage {
             stores_typed_keys: false,
-            state: stage.state.map(|state| StateStep { layout: None, ..state }),
-            ..stage
+            state: stage.state.clone().map(|state| StateStep { layout: None, ..state }),
+            ..combining::plain(stage)
         }),
         ..deployment.clone()
     };

@@ -26,6 +26,9 @@ pub fn newer_part(stage: &Stage) -> Option<String> {
         return Some(part);
     }
     let state = stage.state.as_ref()?;
+    if stage.source.has_partials() {
+        return Some(format!("the partial results that step {} gets", state.name));
+    }
     match &state.action {
         // That release would look for the parts of an accumulator in other places.
         _ if state.layout.is_some() => Some(format!("an added or removed field of step {}", state.name)),

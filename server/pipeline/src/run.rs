@@ -27,16 +27,18 @@ use deployment::stage::{Action, LookupTable, RowFormat, Source, Stage, StageStep
 use expression::{Header, Payload, Record, Scope};
 use model::{Timestamp, TopicName};
 use plugin::schemas::Decoder;
-use plugin::{Digest, InstanceLimits, Row, Transform};
+use plugin::{Digest, InstanceLimits, Row, Transform, WindowAggregator};
 use streams::Plugin;
 use streams::emit::{WINDOW_END, WINDOW_START};
 
 use crate::file::chain::reads_value;
 use aggregate::Aggregate;
+pub(crate) use aggregate::aggregator_of;
 use chain::Chain;
 use dedupe::Dedupe;
 use join::Join;
 pub use keys::decodes_keys;
+use plain_keys::PlainKeys;
 pub use plain_keys::with_plain_keys;
 use table::{Completion, Groups, Partners, Rows};
 
@@ -102,7 +104,25 @@ pub fn steps(stage: &Stage, input: &TopicName, resources: &mut dyn Resources) ->
     Ok(StageSteps {
         before: before.start(stage, input, resources)?,
         after: after.start(stage, input, resources)?,
+        combiner: combiner(stage, resources)?,
     })
+}
+
+/// It sees each record as the aggregate itself would.
+fn combiner(stage: &Stage, resources: &dyn Resources) -> Result<Option<Box<dyn WindowAggregator>>, String> {
+    let Some((combining, prepare)) = stage.combining.as_ref().zip(stage.steps().last()) else {
+        return Ok(None);
+    };
+
+    let inner: Box<dyn WindowAggregator> = Box::new(Aggregate::new(
+        prepare.index,
+        &combining.fields,
+        combining.layout.as_ref(),
+    )?);
+    if resources.has_typed_keys() {
+        return Ok(Some(Box::new(PlainKeys { inner })));
+    }
+    Ok(Some(inner))
 }
 
 /// The steps of a stage on one side of its step with state.

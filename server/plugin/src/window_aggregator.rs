@@ -113,12 +113,16 @@ pub trait WindowAggregator: Send {
 
     /// A task whose accumulators are never merged calls this in place of [`WindowAggregator::accumulate`].
     ///
+    /// The value of each row in `partials` is an accumulator that `accumulate` has made of other rows. The indexes ascend. Only the
+    /// aggregate of a pipeline gets such rows.
+    ///
     /// # Errors
     /// As for that function, or if `sets` fails.
     fn accumulate_with_sets(
         &mut self,
         rows: &Batch,
         panes: &[Pane<'_>],
+        _partials: &[u32],
         _sets: &mut dyn Sets,
     ) -> Result<Accumulated, CallError> {
         self.accumulate(rows, panes)

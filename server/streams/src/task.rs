@@ -447,6 +447,9 @@ impl Task {
             self.operator.core_mut().commit_if_due(is_halting, &mut step);
         }
         step.deliver();
+        if let Some(stage) = &mut self.operator.core_mut().stage {
+            stage.combine(&mut effects[first..]);
+        }
         if let Some(reopening) = reopening {
             self.operator.core_mut().reopen(reopening, effects, first);
         }

@@ -66,6 +66,7 @@ fn status() -> PipelineStatus {
         after: Vec::new(),
         writes_as: Some(0),
         stores_typed_keys: false,
+        combining: None,
         keeps_keyless: false,
         merges_versions: false,
         reader_schemas: Vec::new(),
@@ -74,6 +75,7 @@ fn status() -> PipelineStatus {
         processor: ProcessorName::new("p.source").unwrap(),
         input: topic("in"),
         side: None,
+        combines: false,
     };
     let count = Stage {
         source: Source::Repartition {

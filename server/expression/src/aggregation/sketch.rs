@@ -39,6 +39,9 @@ const ZERO_KEY: u64 = 1 << 20;
 /// The key of the values that are counted together.
 const SMALL_KEY: u64 = ZERO_KEY + 1;
 
+pub(super) const DISTINCT_BYTES_MAX: usize = REGISTERS + 1;
+pub(super) const BUCKETS_BYTES_MAX: usize = (BUCKETS_MAX + 1) * ENTRY_BYTES;
+
 pub(super) fn start_distinct(value: &Value<'_>, budget: &Budget, out: &mut Vec<u8>) -> Result<(), Error> {
     let mut writer = Writer {
         style: Style::Identity,

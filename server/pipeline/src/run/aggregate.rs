@@ -40,25 +40,41 @@ pub(super) fn compile(label: Label, fields: &[(String, String)]) -> Result<Aggre
     Ok(Aggregator::new(compiled))
 }
 
+/// The fields of the step with this index, with their parts where the layout has them.
+pub(crate) fn aggregator_of(
+    index: u16,
+    fields: &[(String, String)],
+    layout: Option<&Layout>,
+) -> Result<Aggregator, String> {
+    let label = label_of(index);
+    let fields = compile(label, fields)?;
+    let Some(layout) = layout else {
+        return Ok(fields);
+    };
+
+    let first_part = |call: &str| Some(layout.calls.get(call)?.first_part);
+    let rearranged = fields.rearranged(layout.part_count, &first_part);
+    rearranged.ok_or_else(|| label.blame("the layout of the state does not fit the fields"))
+}
+
+fn label_of(index: u16) -> Label {
+    Label {
+        index,
+        kind: "aggregate",
+    }
+}
+
 impl Aggregate {
     pub(super) fn new(index: u16, fields: &[(String, String)], layout: Option<&Layout>) -> Result<Self, String> {
-        let label = Label {
-            index,
-            kind: "aggregate",
-        };
-
-        let mut fields = compile(label, fields)?;
-        if let Some(layout) = layout {
-            let first_part = |call: &str| Some(layout.calls.get(call)?.first_part);
-            let rearranged = fields.rearranged(layout.part_count, &first_part);
-            fields = rearranged.ok_or_else(|| label.blame("the layout of the state does not fit the fields"))?;
-        }
-
-        let current = fields.accumulator();
-        Ok(Aggregate { label, fields, current })
+        let fields = aggregator_of(index, fields, layout)?;
+        Ok(Aggregate {
+            label: label_of(index),
+            current: fields.accumulator(),
+            fields,
+        })
     }
 
-    fn evaluate(&mut self, batch: &Batch, panes: &[Pane<'_>]) -> Result<Rows, Trap> {
+    fn evaluate(&mut self, batch: &Batch, panes: &[Pane<'_>], mut partials: &[u32]) -> Result<Rows, Trap> {
         let mut is_used = vec![false; batch.len()];
         for row in panes.iter().flat_map(|pane| pane.rows) {
             is_used[*row as usize] = true;
@@ -67,7 +83,10 @@ impl Aggregate {
         rows.ranges.reserve(batch.len());
         for (index, row) in (0_u32..).zip(batch.rows()) {
             let start = rows.bytes.len();
-            if is_used[row.index()] && row.value().is_some() {
+            if partials.first() == Some(&index) {
+                partials = &partials[1..];
+                rows.bytes.extend_from_slice(row.value().unwrap_or_default());
+            } else if is_used[row.index()] && row.value().is_some() {
                 headers.clear();
                 headers.extend(row.headers());
                 let (key, value) = (Payload::new(row.key()), Payload::new(row.value()));
@@ -115,9 +134,10 @@ impl Aggregate {
         &mut self,
         batch: &Batch,
         panes: &[Pane<'_>],
+        partials: &[u32],
         mut sets: Option<&mut dyn Sets>,
     ) -> Result<Accumulated, CallError> {
-        let rows = self.evaluate(batch, panes)?;
+        let rows = self.evaluate(batch, panes, partials)?;
         let (mut bytes, mut ends) = (Vec::new(), vec![0]);
         for (index, pane) in panes.iter().enumerate() {
             self.current.clear();
@@ -151,7 +171,7 @@ impl Aggregate {
 
 impl WindowAggregator for Aggregate {
     fn accumulate(&mut self, batch: &Batch, panes: &[Pane<'_>]) -> Result<Accumulated, CallError> {
-        self.fold(batch, panes, None)
+        self.fold(batch, panes, &[], None)
     }
 
     fn sets(&self) -> Vec<u32> {
@@ -162,9 +182,10 @@ impl WindowAggregator for Aggregate {
         &mut self,
         batch: &Batch,
         panes: &[Pane<'_>],
+        partials: &[u32],
         sets: &mut dyn Sets,
     ) -> Result<Accumulated, CallError> {
-        self.fold(batch, panes, Some(sets))
+        self.fold(batch, panes, partials, Some(sets))
     }
 
     fn merge(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<Bytes>, Trap> {

@@ -111,10 +111,11 @@ impl WindowAggregator for PlainKeys<dyn WindowAggregator> {
         &mut self,
         rows: &Batch,
         panes: &[Pane<'_>],
+        partials: &[u32],
         sets: &mut dyn Sets,
     ) -> Result<Accumulated, CallError> {
         with_plain_panes(rows, panes, |rows, panes| {
-            self.inner.accumulate_with_sets(rows, panes, sets)
+            self.inner.accumulate_with_sets(rows, panes, partials, sets)
         })
     }
 

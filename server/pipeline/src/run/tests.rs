@@ -530,6 +530,7 @@ fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>)
         after: Vec::new(),
         writes_as,
         stores_typed_keys: false,
+        combining: None,
         keeps_keyless: false,
         merges_versions: false,
         reader_schemas: Vec::new(),
@@ -541,7 +542,7 @@ fn a_module_does_not_choose_the_partition_of_a_repartition_topic() {
     let rows = batch(&[("k", "a", 0)]);
     for (writes_as, expected) in [(None, Some(PartitionIndex::new(1))), (Some(0), None)] {
         let stage = stage(vec![wasm("plain")], None, writes_as);
-        let StageSteps { before, after } =
+        let StageSteps { before, after, .. } =
             steps(&stage, &TopicName::new("in").unwrap(), &mut Doubles::default()).unwrap();
         let mut output = Output::of_rows(1, &rows);
         before.unwrap().run(&rows, &mut output).unwrap();

@@ -2,6 +2,7 @@
 
 mod aggregates;
 mod closing;
+mod combining;
 mod debezium;
 mod delays;
 mod inputs;

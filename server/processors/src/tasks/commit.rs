@@ -10,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{Filled, Outcome, ProduceRecord, Producer, RecordError, RecordSlot};
 use deployment::Deployment;
-use deployment::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use deployment::running::TaskPhase;
 use deployment::table::PIPELINE_HEADER;
 use model::causes::describe;
@@ -466,12 +465,10 @@ impl ResultEncoder {
             let new = || (window, window_headers(window, emit).to_vec());
             of_window = &self.last.get_or_insert_with(new).1;
         }
-        // The marks of a redriven record and of a table's row mean nothing in another topic.
-        let is_kept = |header: &&Header| ![REDRIVE_TARGET, REDRIVE_OFFSET, PIPELINE_HEADER].contains(&&*header.name);
         let pipeline = self.pipeline.as_ref().filter(|_| result.output == 0);
         of_window
             .iter()
-            .chain(result.headers.iter().filter(is_kept))
+            .chain(result.headers.iter().filter(|header| ResultRow::is_written(header)))
             .chain(pipeline)
     }
 

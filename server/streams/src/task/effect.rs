@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use deployment::Deployment;
+use deployment::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
 use deployment::stage::Stage;
+use deployment::table::PIPELINE_HEADER;
 use deployment::typed_keys::{key_before_join, value_before_join};
 use model::{Offset, PartitionIndex, Timestamp};
 use plugin::{Header, OutputRow, Window};
@@ -126,6 +128,13 @@ pub struct ResultRow {
 }
 
 impl ResultRow {
+    /// Whether one of its headers goes to the topic. The marks of a redriven record and of a table's row mean nothing in another one.
+    #[inline]
+    #[must_use]
+    pub fn is_written(header: &Header) -> bool {
+        !matches!(&*header.name, REDRIVE_TARGET | REDRIVE_OFFSET | PIPELINE_HEADER)
+    }
+
     /// Copies each TRUNCATE to all partitions of the first output, because any of them can have rows of its table.
     #[must_use]
     pub fn spread_truncations(results: Vec<Self>, writer: &Deployment, partitions: i32) -> Vec<Self> {

@@ -259,6 +259,12 @@ impl TaskOptions {
         self.state_action().is_some_and(StateAction::has_rows)
     }
 
+    pub(crate) fn takes_partials(&self) -> bool {
+        self.stage
+            .as_ref()
+            .is_some_and(|options| options.stage.source.has_partials())
+    }
+
     pub(crate) fn stores_typed_keys(&self) -> bool {
         self.stage
             .as_ref()
@@ -299,7 +305,14 @@ impl TaskOptions {
             Some(StateAction::JoinRows(_))
         );
         let sides = if joins_rows { 2 } else { self.definition.inputs() };
-        let fits_source = inputs == sides && (has_front || stage.before.is_empty());
+        let has_fields = matches!(
+            stage.state.as_ref().map(|state| &state.action),
+            Some(StateAction::Aggregate(_))
+        );
+        let can_take_partials = has_fields && matches!(self.definition, Definition::Aligned(_));
+        let fits_source = inputs == sides
+            && (has_front || stage.before.is_empty())
+            && (can_take_partials || !stage.source.has_partials());
         match fits_operation && fits_source && self.time == TimeSource::Record {
             true => Ok(()),
             false => Err(FieldError::new("stage", "does not fit the processor's operation")),

@@ -16,7 +16,7 @@ use plugin::{Batch, Header, Keys, Row};
 use super::operator::Core;
 use super::row_parts::{header_bytes, reasons};
 use super::setback::Setback;
-use super::stage::ResultCounts;
+use super::stage::{Partial, ResultCounts};
 use super::step::Step;
 use super::{Counters, DeadLetter, DeadLetterSource, InvalidTimestamps, Refusal, Refused, ResultRow, TaskOptions};
 use crate::definition::Definition;
@@ -111,6 +111,13 @@ impl Outcome {
             self.behind_ms = self.behind_ms.max(behind_ms);
         }
         is_ahead && !self.withholds_time
+    }
+
+    /// Records the disorder of a partial result's records.
+    pub(super) fn observe_partial(&mut self, partial: Partial) {
+        if self.stream_time.is_some() {
+            self.behind_ms = self.behind_ms.max(partial.behind_ms.into());
+        }
     }
 
     /// See [`Core::latest_time`].
@@ -399,6 +406,7 @@ impl Core {
         step: &mut Step<'_>,
     ) {
         let last = rows.row(count - 1).offset();
+        let records = self.record_count(rows, count);
         if self.stage.is_some() {
             self.pass_released(last, &mut outcome, step);
         } else {
@@ -413,7 +421,7 @@ impl Core {
         }
         self.track_rejections(&outcome, rows, count);
         self.track_late_keys(&mut outcome, rows, count);
-        self.counters.processed += count as u64;
+        self.counters.processed += records;
         self.rows_since_start[rows.input() as usize] += count as u64;
         self.last_row = Some((rows.input(), last));
         if let Some(field) = outcome.unused_time.take() {
@@ -422,7 +430,22 @@ impl Core {
         for key in &outcome.sampled_keys {
             self.tally.keys[rows.input() as usize].add(*key, self.task_partition);
         }
-        self.settle_counted(outcome, count as u64, step);
+        self.settle_counted(outcome, records, step);
+    }
+
+    /// `None` unless the row is a partial result.
+    #[inline]
+    pub(super) fn partial(&self, row: &Row<'_>) -> Option<Partial> {
+        self.stage.as_ref()?.partial(row.offset())
+    }
+
+    /// The number of records that the first `count` rows stand for.
+    fn record_count(&self, rows: &Batch, count: usize) -> u64 {
+        if !self.options.takes_partials() {
+            return count as u64;
+        }
+        let records = |row| self.partial(&row).map_or(1, |partial| partial.records.get());
+        rows.rows().take(count).map(records).map(u64::from).sum()
     }
 
     pub(super) fn settle(&mut self, outcome: Outcome, step: &mut Step<'_>) {
@@ -487,10 +510,12 @@ impl Core {
         }
         let mut late = outcome.late_offsets.iter().peekable();
         for row in rows.rows().take(count) {
-            let is_late = late.next_if_eq(&&row.offset()).is_some();
-            outcome.unused.late_in_a_row += row
-                .key()
-                .map_or(0, |key| self.late_keys.note(row.input(), key, is_late));
+            // A partial result is late once for each of its records.
+            let late_count = std::iter::from_fn(|| late.next_if_eq(&&row.offset())).count();
+            let Some(key) = row.key() else { continue };
+            for _ in 0..late_count.max(1) {
+                outcome.unused.late_in_a_row += self.late_keys.note(row.input(), key, late_count > 0);
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 //! ```text
 //!  topic_front: steps, carried time ─┐                                  ┌─► the outputs
 //!                                    ├─► released ─► operator ─► results ┤
-//!  sequencer: order, silence ────────┘                                  └─► outlet: envelopes, progress
+//!  sequencer: order, silence ────────┘                                  └─► outlet: envelopes, progress ─► combiner
 //! ```
 //! Invariants:
 //! - The operator's offsets and positions are sequence numbers. All that leaves the task has the offsets of the input.
@@ -12,6 +12,7 @@
 //! - Each commit holds the cursor of the front at the operator's position, and the counts of the steps.
 
 mod closing;
+mod combiner;
 mod counts;
 mod envelope;
 mod origins;
@@ -27,6 +28,7 @@ mod topic_front;
 
 pub use closing::ClosingOrder;
 pub(super) use counts::with_rejected_results;
+pub(super) use envelope::Partial;
 pub use envelope::{STAGE_HEADER, is_progress};
 pub(super) use results::ResultCounts;
 pub(super) use running::{advance_time, finish_record};
@@ -44,9 +46,10 @@ use plugin::{Batch, CallError, Output, Rejection, Transform};
 use super::operator::Core;
 use super::outcome::Outcome;
 use super::step::Step;
-use super::{DeadLetter, DeadLetterSource, RestoreError, StageOptions, TaskOptions};
+use super::{DeadLetter, DeadLetterSource, Effect, RestoreError, StageOptions, TaskOptions};
 use crate::changelog::ChangelogError;
 use crate::definition::Definition;
+use combiner::Combiner;
 use counts::Counts;
 use outlet::{Outlet, Sealer};
 use released::Released;
@@ -63,6 +66,7 @@ pub(super) struct Staging {
     released: Released,
     after: StepList,
     outlet: Option<Outlet>,
+    combiner: Option<Combiner>,
     counts: Counts,
     /// The first offset of the input that a restore must read.
     position: Offset,
@@ -94,7 +98,11 @@ impl Staging {
     pub(super) fn restore(
         options: &TaskOptions,
         StageOptions { stage, outputs }: &StageOptions,
-        StageSteps { before, after }: StageSteps,
+        StageSteps {
+            before,
+            after,
+            combiner,
+        }: StageSteps,
         (start, cursor): (Offset, Option<&[u8]>),
     ) -> Result<Self, RestoreError> {
         let has_time_expression = matches!(stage.source, Source::Topic { time: Some(_) });
@@ -115,12 +123,17 @@ impl Staging {
                 Front::Repartition(sequencer)
             }
         };
+        let combiner = stage.combining.as_ref().map(|combining| {
+            let combiner = combiner.and_then(|aggregator| Combiner::new(combining, aggregator, options));
+            combiner.ok_or(RestoreError::OtherPlugin)
+        });
         let outlet = |writer| Outlet::new(writer, options);
         let mut staging = Staging {
             front,
             released: Released::default(),
             after: StepList::new(after, &stage.after, *outputs, stage.writes_rows()),
             outlet: stage.writes_as.map(outlet),
+            combiner: combiner.transpose()?,
             counts: Counts::new(stage),
             position: start,
             closes_at: None,
@@ -191,6 +204,21 @@ impl Staging {
 
     pub(super) fn has_time(&self, sequence: Offset) -> bool {
         self.released.row(sequence).is_none_or(|row| row.has_time)
+    }
+
+    /// `None` unless the row is a partial result.
+    #[inline]
+    pub(super) fn partial(&self, sequence: Offset) -> Option<Partial> {
+        self.released.row(sequence)?.partial
+    }
+
+    /// Replaces the records of each delivery with partial results, if the stage does that.
+    pub(super) fn combine(&mut self, effects: &mut [Effect]) {
+        for effect in effects {
+            if let (Effect::Deliver(delivery), Some(combiner)) = (effect, &mut self.combiner) {
+                combiner.combine(&mut delivery.results);
+            }
+        }
     }
 
     /// Adds a progress record to the output before a commit, if there is news.

@@ -78,6 +78,7 @@ pub(crate) fn repartition(stages: &mut Stages, count: usize, name: &str, order: 
             processor: processor.clone(),
             input: writer.input.clone(),
             side: None,
+            combines: false,
         });
     }
     let reader = deployment(name, Source::Repartition { writers, order });
@@ -137,6 +138,7 @@ fn deployment(input: &str, source: Source) -> Deployment {
             after: Vec::new(),
             writes_as: None,
             stores_typed_keys: false,
+            combining: None,
             keeps_keyless: false,
             merges_versions: false,
             reader_schemas: Vec::new(),

@@ -19,7 +19,7 @@ use super::shapes::{Change, Shape, any_change, any_shape};
 use super::{record, text, topic};
 use crate::compile::compile;
 use crate::file::Pipeline;
-use crate::plan::{Edit, compare};
+use crate::plan::{Edit, combine, compare};
 use crate::trial::{Environment, TopicRecord, TrialSettings};
 
 /// Together, the short ticks are shorter than a silence.
@@ -112,6 +112,7 @@ impl Case {
         let text = shape.text();
         let pipeline = Pipeline::parse("p", text.as_bytes()).unwrap_or_else(|errors| panic!("{text}\n{errors:#?}"));
         let mut stages = compile(&pipeline, &|_| None).unwrap().stages;
+        combine(&[], &mut stages);
         for (_, deployment) in &mut stages {
             deployment.state.commit_interval_ms = self.commit_interval_ms;
         }
@@ -148,7 +149,9 @@ impl Case {
         if let Some(edited) = edited {
             player.play(&pace.before_edit, false);
             player.trial.run().unwrap();
-            for (name, deployment) in self.stages(edited) {
+            let mut stages = self.stages(edited);
+            combine(&self.stages(&self.shape), &mut stages);
+            for (name, deployment) in stages {
                 player.trial.redeploy(&name, &deployment).unwrap();
             }
         }

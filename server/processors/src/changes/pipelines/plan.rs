@@ -16,7 +16,7 @@ use deployment::{Deployment, ProcessorName};
 use model::TopicName;
 use pipeline::compile::Compiled;
 use pipeline::file::fields::FieldUse;
-use pipeline::plan::{Edit, compare, keep_layouts};
+use pipeline::plan::{Edit, combine, combines, compare, keep_layouts};
 use plugin::ModuleInfo;
 
 use super::candidate::{Candidate, module_info};
@@ -135,6 +135,10 @@ impl<'a> Planner<'a> {
         let of_plugins = self.plan_topic_plugins(&mut candidate, current.as_ref(), is_replay);
         let shapes = self.check_topics(&candidate, current.as_ref()).await?;
         let mut change = Change::decide(&candidate, current.as_ref(), &shapes, of_plugins, is_replay);
+        let starts_over = matches!(change.plan.action, PlanAction::Create | PlanAction::Replay);
+        if starts_over && plugins.placement.layout().outdated_nodes().is_empty() {
+            combine(&[], &mut change.stages);
+        }
         if change.plan.action == PlanAction::Replay {
             check_deletion_enabled(plugins).await?;
             change.earlier_rows = current
@@ -485,6 +489,10 @@ impl Change {
 
         self.record.former_lookups = self.former_lookups(stored, earlier);
         keep_layouts(earlier, &mut self.stages);
+        // A node of release 0.3.0 could go on with an earlier version, so only a pipeline that starts over begins to combine.
+        if combines(earlier) {
+            combine(earlier, &mut self.stages);
+        }
         self.stages.retain_mut(|(name, stage)| {
             let Some((_, known)) = earlier.iter().find(|(known, _)| *known == *name) else {
                 return true;

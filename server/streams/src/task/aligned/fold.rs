@@ -51,7 +51,8 @@ impl Aggregation {
             self.admitted = folded.clone();
         }
         self.accumulate(batch, &panes, &mut folded)?;
-        self.check_sizes(&mut folded)?;
+        let is_partial = batch.len() == 1 && self.core.partial(&batch.row(0)).is_some();
+        self.check_sizes(&mut folded, is_partial)?;
         Ok(folded)
     }
 
@@ -123,10 +124,18 @@ impl Aggregation {
                 false => panes.put(window.start, &keyed, &mut core.cache, core.entries.store.as_ref())?,
             }
         }
-        if late > 0 {
-            outcome.refuse(row, Refused::Late { windows: late, of: all });
+
+        let partial = core.partial(row);
+        if let Some(partial) = partial {
+            outcome.observe_partial(partial);
         }
-        if late == all {
+        if late > 0 {
+            for _ in 0..partial.map_or(1, |partial| partial.records.get()) {
+                outcome.refuse(row, Refused::Late { windows: late, of: all });
+            }
+        }
+        // An edit has added the late topic after these records were combined.
+        if late == all && partial.is_none() {
             outcome.keep_late(&core.options, row, event_time, keyed.stream_time);
         }
         Ok(())
@@ -139,6 +148,12 @@ impl Aggregation {
         let arguments = panes.arguments(&rows, &core.cache);
         core.calls.guest_calls += 1;
 
+        let mut partials = Vec::new();
+        if core.options.takes_partials() {
+            let indexed = (0..).zip(batch.rows());
+            partials.extend(indexed.filter_map(|(index, row)| core.partial(&row).map(|_| index)));
+        }
+
         let mut sets = CallSets {
             entries: &core.entries,
             panes: &arguments,
@@ -146,7 +161,9 @@ impl Aggregation {
             bytes_max: core.options.limits.call_state_bytes(),
             setback: None,
         };
-        let reply = self.aggregator.accumulate_with_sets(batch, &arguments, &mut sets);
+        let reply = self
+            .aggregator
+            .accumulate_with_sets(batch, &arguments, &partials, &mut sets);
         if let Some(setback) = sets.setback {
             self.rows_for_sets = batch.len() / 2;
             return Err(setback);
@@ -181,7 +198,9 @@ impl Aggregation {
     }
 
     /// State must fit into a commit and each result into a record.
-    fn check_sizes(&mut self, folded: &mut Folded) -> Result<(), Setback> {
+    ///
+    /// A partial result cannot become dead letters, so it may add its few bytes to a pane that large records have filled.
+    fn check_sizes(&mut self, folded: &mut Folded, is_partial: bool) -> Result<(), Setback> {
         let (core, mut largest) = (&self.core, 0);
         for change in &folded.changes {
             let size = pane_record_bytes(
@@ -191,7 +210,12 @@ impl Aggregation {
             (folded.change_bytes, largest) = (folded.change_bytes + size, size.max(largest));
         }
         let limits = &core.options.limits;
-        let checks = [(largest, limits.pane_bytes), (folded.change_bytes, limits.commit_bytes)];
+        let pane_bytes = if is_partial {
+            limits.commit_bytes
+        } else {
+            limits.pane_bytes
+        };
+        let checks = [(largest, pane_bytes), (folded.change_bytes, limits.commit_bytes)];
         if let Some((size, limit)) = checks.into_iter().find(|(size, limit)| size > limit) {
             return Err(Setback::TooLarge(format!(
                 "the record's window state needs {size} bytes, the limit is {limit}"

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! record     | 1, or 2 without an event time | writer u8 | its partition i32 | carried time i64 | timestamp i64 |
+//! partial    | 4                             | as a record                                                  | records u32 | behind u32 |
 //! progress   | 3                             | writer u8 | its partition i32 | time i64         | claim |
 //! claim      | 0 |   or   | 1 | end i64 | hold i64 | count u8 | for each topic: length u8, name, sum i64 |
 //! ```
@@ -10,6 +11,7 @@
 //! A writer that did not start at the beginning of its input adds 128 to the first byte, and the time at which it started to the end.
 
 use std::cmp::Reverse;
+use std::num::NonZeroU32;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::record_batch::Record;
@@ -25,8 +27,12 @@ const PARTITIONS_MAX: i32 = 100_000;
 const RECORD: u8 = 1;
 const RECORD_WITHOUT_TIME: u8 = 2;
 const PROGRESS: u8 = 3;
+const PARTIAL: u8 = 4;
 const HAS_JOINED: u8 = 128;
 pub(super) const RECORD_BYTES: usize = 22;
+pub(super) const PARTIAL_BYTES: usize = RECORD_BYTES + 8;
+/// The most records in one partial result.
+pub(super) const PARTIAL_RECORDS_MAX: u32 = 256;
 
 /// One task that writes to a repartition topic. In a tie of times, the lower one comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,8 +65,24 @@ pub(super) struct Envelope {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Content {
-    Record { timestamp: Timestamp, has_time: bool },
+    Record {
+        timestamp: Timestamp,
+        has_time: bool,
+    },
+    /// Its timestamp is the latest of its records.
+    Partial {
+        timestamp: Timestamp,
+        partial: Partial,
+    },
     Progress(Option<Claim>),
+}
+
+/// What a [partial result](super::combiner) says about its records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::task) struct Partial {
+    pub records: NonZeroU32,
+    /// The most that one of them was behind its carried time.
+    pub behind_ms: u32,
 }
 
 impl Envelope {
@@ -75,6 +97,7 @@ impl Envelope {
         let kind = match self.content {
             Content::Record { has_time: true, .. } => RECORD,
             Content::Record { has_time: false, .. } => RECORD_WITHOUT_TIME,
+            Content::Partial { .. } => PARTIAL,
             Content::Progress(_) => PROGRESS,
         };
         buffer.put_u8(kind | self.joined_at.map_or(0, |_| HAS_JOINED));
@@ -82,6 +105,11 @@ impl Envelope {
         put_time(buffer, self.time);
         match &self.content {
             Content::Record { timestamp, .. } => buffer.put_i64(timestamp.millis()),
+            Content::Partial { timestamp, partial } => {
+                buffer.put_i64(timestamp.millis());
+                buffer.put_u32(partial.records.get());
+                buffer.put_u32(partial.behind_ms);
+            }
             Content::Progress(claim) => put_claim(buffer, claim.as_ref()),
         }
         if self.joined_at.is_some() {
@@ -94,13 +122,21 @@ impl Envelope {
         }
     }
 
-    fn decode(mut bytes: &[u8]) -> Option<Self> {
+    pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let kind = bytes.try_get_u8().ok()?;
         let (source, time) = (SourceId::read(&mut bytes)?, read_time(&mut bytes)?);
         let content = match kind & !HAS_JOINED {
             RECORD | RECORD_WITHOUT_TIME => Content::Record {
                 timestamp: Timestamp::from_millis(bytes.try_get_i64().ok()?),
                 has_time: kind & !HAS_JOINED == RECORD,
+            },
+            PARTIAL => Content::Partial {
+                timestamp: Timestamp::from_millis(bytes.try_get_i64().ok()?),
+                partial: Partial {
+                    records: NonZeroU32::new(bytes.try_get_u32().ok()?)
+                        .filter(|count| count.get() <= PARTIAL_RECORDS_MAX)?,
+                    behind_ms: bytes.try_get_u32().ok()?,
+                },
             },
             PROGRESS => Content::Progress(read_claim(&mut bytes)?),
             _ => return None,
@@ -199,7 +235,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn examples() -> [(Envelope, Vec<u8>); 3] {
+    fn examples() -> [(Envelope, Vec<u8>); 4] {
         let number = |value: i64| value.to_be_bytes().to_vec();
         let record = Envelope {
             source: SourceId::new(1, 2),
@@ -224,9 +260,29 @@ mod tests {
             joined_at: Some(Timestamp::from_millis(8)),
             ..record.clone()
         };
+        let partial = Envelope {
+            content: Content::Partial {
+                timestamp: Timestamp::from_millis(4),
+                partial: Partial {
+                    records: NonZeroU32::new(2).unwrap(),
+                    behind_ms: 3,
+                },
+            },
+            ..record.clone()
+        };
         let claim = [vec![1], number(5), number(6), vec![1, 1, b't'], number(7)].concat();
         [
             (record, [vec![2, 1, 0, 0, 0, 2], number(-1), number(4)].concat()),
+            (
+                partial,
+                [
+                    vec![4, 1, 0, 0, 0, 2],
+                    number(-1),
+                    number(4),
+                    vec![0, 0, 0, 2, 0, 0, 0, 3],
+                ]
+                .concat(),
+            ),
             (progress, [vec![3, 0, 0, 0, 0, 2], number(3), claim].concat()),
             (
                 joined,
@@ -264,7 +320,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn damaged_bytes_are_read_or_refused(which in 0..3usize, at in 0..50usize, byte: u8) {
+        fn damaged_bytes_are_read_or_refused(which in 0..4usize, at in 0..50usize, byte: u8) {
             let mut bytes = examples()[which].1.clone();
             let at = at % bytes.len();
             prop_assert_eq!(Envelope::decode(&bytes[..at]), None);

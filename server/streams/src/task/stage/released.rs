@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::{Offset, Timestamp};
 use plugin::{Batch, BatchBuilder};
 
+use super::envelope::Partial;
 use crate::task::operator::Core;
 
 #[derive(Default)]
@@ -27,6 +28,8 @@ pub(super) struct ReleasedRow {
     pub offset: Offset,
     /// False for a tombstone under a time expression.
     pub has_time: bool,
+    /// Set if its value is a partial result.
+    pub partial: Option<Partial>,
 }
 
 /// Consecutive rows of one input.

@@ -30,7 +30,7 @@ use super::TopicEnds;
 use super::envelope::{Claim, Content, Envelope, SourceId, put_claim, put_time, read_claim, read_offset, read_time};
 use super::origins::Origins;
 use super::released::{ReleasedRow, Releasing};
-use super::source::{Check, Source};
+use super::source::{Check, Source, Timing};
 use crate::task::Limits;
 
 pub(super) struct Sequencer {
@@ -39,6 +39,7 @@ pub(super) struct Sequencer {
     /// See [`Writer::sides`].
     sides: Vec<usize>,
     order: Order,
+    takes_partials: bool,
     /// Whether only the left side moves stream time, as the stream of a stream-table join does.
     follows_left: bool,
     /// Whether each record is released with its [origin](super::origins).
@@ -85,6 +86,7 @@ impl Sequencer {
             inputs: writers.iter().map(|writer| (writer.input.clone(), 0)).collect(),
             sides: Writer::sides(writers).collect(),
             order,
+            takes_partials: writers.iter().any(|writer| writer.combines),
             follows_left,
             notes_origins: false,
             merges_versions: false,
@@ -115,7 +117,11 @@ impl Sequencer {
         let mut size_bytes: usize = self.sources.values().map(|it| it.size_bytes).sum();
         for row in batch.rows() {
             let offset = row.offset();
-            let Some(envelope) = Envelope::of(&row).filter(|it| it.source.writer_index() < writers) else {
+            let is_expected = |envelope: &Envelope| {
+                let is_partial = matches!(envelope.content, Content::Partial { .. });
+                envelope.source.writer_index() < writers && (self.takes_partials || !is_partial)
+            };
+            let Some(envelope) = Envelope::of(&row).filter(is_expected) else {
                 news.foreign.extend((offset >= frontier).then_some(row.index()));
                 continue;
             };
@@ -128,16 +134,23 @@ impl Sequencer {
             // A writer without transactions goes back in time when it repeats records.
             news.is_active |= envelope.time > source.time;
             source.time = source.time.max(envelope.time);
-            match envelope.content {
-                Content::Progress(claim) => (source.claim, source.check) = (claim, Check::Pending),
-                Content::Record { timestamp, has_time } => {
-                    (source.claim, news.is_active) = (None, true);
-                    let has_room = size_bytes < limits.waiting_bytes || source.size_bytes <= share_bytes;
-                    match has_room.then(|| source.push(&row, timestamp, has_time)).flatten() {
-                        Some(added_bytes) => size_bytes += added_bytes,
-                        None => (source.is_full, source.unread_from) = (true, offset),
-                    }
+            let (timestamp, has_time, partial) = match envelope.content {
+                Content::Record { timestamp, has_time } => (timestamp, has_time, None),
+                Content::Partial { timestamp, partial } => (timestamp, true, Some(partial)),
+                Content::Progress(claim) => {
+                    (source.claim, source.check) = (claim, Check::Pending);
+                    continue;
                 }
+            };
+
+            (source.claim, news.is_active) = (None, true);
+            let has_room = size_bytes < limits.waiting_bytes || source.size_bytes <= share_bytes;
+            match has_room
+                .then(|| source.push(&row, timestamp, has_time, partial))
+                .flatten()
+            {
+                Some(added_bytes) => size_bytes += added_bytes,
+                None => (source.is_full, source.unread_from) = (true, offset),
             }
         }
         let has_new_rows = batch.len().checked_sub(1).map(|last| batch.row(last).offset()) >= Some(frontier);
@@ -160,7 +173,7 @@ impl Sequencer {
         if !self.knows_sources() {
             return;
         }
-        let head = |(id, source): (&SourceId, &Source)| Some(Reverse((bound_of(source.head()?.1.0), *id)));
+        let head = |(id, source): (&SourceId, &Source)| Some(Reverse((bound_of(source.head()?.1.carried), *id)));
         let mut heads: BinaryHeap<_> = self.sources.iter().filter_map(head).collect();
         let (mut limit, highest) = (self.first_bound(false), self.highest_time());
         let mut origins = self.notes_origins.then(|| self.origins());
@@ -175,13 +188,25 @@ impl Sequencer {
             })
         {
             let source = self.sources.get_mut(&id).expect("each head has a source");
-            let (row, (carried, has_time)) = source.head().expect("the queue has not changed");
+            let (
+                row,
+                Timing {
+                    carried,
+                    has_time,
+                    partial,
+                },
+            ) = source.head().expect("the queue has not changed");
             let (offset, time) = (
                 row.offset(),
                 carried.min(highest).filter(|_| self.order != Order::Arrival),
             );
             let parts = (row.key(), row.value(), row.timestamp());
-            let released = ReleasedRow { time, offset, has_time };
+            let released = ReleasedRow {
+                time,
+                offset,
+                has_time,
+                partial,
+            };
             let side = self.sides[id.writer_index()];
             if let Some(origins) = &mut origins {
                 let next = heads.peek().map(|Reverse(next)| *next);
@@ -196,7 +221,7 @@ impl Sequencer {
             let is_truncation = self.notes_origins && row.key().is_none();
             self.lent.push((id, offset, carried));
             source.pop();
-            match source.head().map(|(_, (next, _))| next) {
+            match source.head().map(|(_, next)| next.carried) {
                 Some(next) => heads.push(Reverse((bound_of(next), id))),
                 None => {
                     if let Some(origins) = &mut origins {
@@ -381,7 +406,7 @@ impl Sequencer {
         }
         let mut cursor = Vec::with_capacity(self.sources.len());
         for (id, source) in &self.sources {
-            let queued = source.head().map(|(row, (time, _))| (row.offset(), time));
+            let queued = source.head().map(|(row, timing)| (row.offset(), timing.carried));
             cursor.push(match unprocessed.get(id).copied().or(queued) {
                 Some((offset, time)) => (*id, offset, time, None),
                 None => (*id, source.unread_from, source.time, source.claim.as_ref()),

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use model::{Offset, PartitionIndex, Timestamp};
 use plugin::{Batch, BatchBuilder, Row};
 
-use super::envelope::Claim;
+use super::envelope::{Claim, Partial};
 
 /// The memory of a waiting record and of a chunk, apart from keys, values and headers.
 const RECORD_OVERHEAD_BYTES: usize = 64;
@@ -37,8 +37,14 @@ pub(super) enum Check {
     Failed,
 }
 
-/// The carried time of a record, and whether it has an event time.
-pub(super) type Timing = (Option<Timestamp>, bool);
+/// What the envelope of a waiting record has said.
+#[derive(Clone, Copy)]
+pub(super) struct Timing {
+    pub carried: Option<Timestamp>,
+    /// Whether it has an event time.
+    pub has_time: bool,
+    pub partial: Option<Partial>,
+}
 
 /// A copy of the source's records from one batch. A slice would keep those of all sources in memory.
 struct Chunk {
@@ -57,7 +63,13 @@ impl Source {
     }
 
     /// Queues a record without its envelope, at the source's time. Returns the memory that this takes, or `None` if it does not fit.
-    pub(super) fn push(&mut self, row: &Row<'_>, timestamp: Timestamp, has_time: bool) -> Option<usize> {
+    pub(super) fn push(
+        &mut self,
+        row: &Row<'_>,
+        timestamp: Timestamp,
+        has_time: bool,
+        partial: Option<Partial>,
+    ) -> Option<usize> {
         let new = || (BatchBuilder::new(0, PartitionIndex::new(0), row.offset()), Vec::new());
         let (builder, timings) = self.intake.get_or_insert_with(new);
         let (before, own_headers) = (builder.arena_bytes(), row.headers().count().saturating_sub(1));
@@ -65,7 +77,11 @@ impl Source {
         builder
             .push(row.offset(), timestamp, row.key(), row.value(), headers)
             .ok()?;
-        timings.push((self.time, has_time));
+        timings.push(Timing {
+            carried: self.time,
+            has_time,
+            partial,
+        });
         let chunk_bytes = if timings.len() == 1 { CHUNK_OVERHEAD_BYTES } else { 0 };
         let size_bytes = builder.arena_bytes() - before + RECORD_OVERHEAD_BYTES + chunk_bytes;
         self.size_bytes += size_bytes;

@@ -453,8 +453,17 @@ impl Sorting<'_> {
             if released >= skipped {
                 let headers = it.headers.iter().map(|it| (it.name.as_bytes(), it.value.as_deref()));
                 let parts = (it.key.as_deref(), it.value.as_deref(), timestamp);
-                self.releasing
-                    .push(0, ReleasedRow { time, offset, has_time }, parts, headers);
+                self.releasing.push(
+                    0,
+                    ReleasedRow {
+                        time,
+                        offset,
+                        has_time,
+                        partial: None,
+                    },
+                    parts,
+                    headers,
+                );
                 self.origins.push(Origin {
                     row: row.index(),
                     rank: released,
