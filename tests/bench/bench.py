@@ -6,6 +6,7 @@
     bench.py --only failover,controller-failover,replication [--sides replicated,fsync,kafka] [--kills 20]
     bench.py --only rest,search,transforms,windows [--baseline BINARY]
     bench.py --only transactions,exactly-once,pipelines,tls,spread [--quick]
+    bench.py --only nexmark [--events 1000000] [--queries q4,q17] [--sides ours,flink] [--samples FILE] [--perf FILE]
 
 Each broker gets a fresh directory, a warm-up, and the same clients and data. Results are medians over the rounds; see README.md.
 The exit code is 0 unless a run or --check fails. The binary is $MILLSTREAM, or this checkout's release build.
@@ -49,6 +50,9 @@ from tests.bench import (
     transforms,
     windows,
 )
+from tests.bench.nexmark import jvm
+from tests.bench.nexmark import section as nexmark
+from tests.bench.nexmark import summary as nexmark_summary
 from tests.bench.one_node import running
 from tests.harness import server as harness
 
@@ -57,7 +61,9 @@ SEPARATE_SECTIONS = {
     "rest": rest, "search": search, "transforms": transforms, "windows": windows, "transactions": transactions,
     "exactly-once": exactly_once, "pipelines": pipelines, "tls": tls, "spread": spread,
 }  # fmt: skip
-SECTIONS = (*cells.SECTIONS, *SEPARATE_SECTIONS, *cluster_cells.SECTIONS)
+DEFAULT_SECTIONS = (*cells.SECTIONS, *SEPARATE_SECTIONS, *cluster_cells.SECTIONS)
+SECTIONS = (*DEFAULT_SECTIONS, nexmark.NAME)
+SIDE_KEYS = (*cluster_cells.SIDE_KEYS, *nexmark.SIDES)
 REACHED = pathlib.Path(__file__).with_name("reached.json")
 SIDE_ERRORS = (clients.ClientError, harness.ServerError, KafkaException, OSError, subprocess.SubprocessError)
 
@@ -198,6 +204,10 @@ def versions(options):
     ours = subprocess.run([harness.binary(), "--version"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
     java = subprocess.run(["java", "-version"], check=True, stderr=subprocess.PIPE, text=True).stderr.splitlines()[0]
     found = {"millstream": ours, "kafka": "Apache Kafka 4.4.0", "java": java}
+    if nexmark.NAME in options.only:
+        found["flink"] = f"Apache Flink {jvm.VERSION}"
+    if options.only == [nexmark.NAME]:
+        del found["kafka"]
     if options.uses_tools:
         lock = (clients.LIBRDKAFKA / "Cargo.lock").read_text()
         crate = lock.split('name = "rdkafka-sys"\nversion = "', 1)[1].split('"', 1)[0]
@@ -216,7 +226,8 @@ def named_versions(versions):
     if "python_librdkafka" in versions:
         used.append(f"confluent-kafka with librdkafka {versions['python_librdkafka']}")
     named_clients = f"; clients: {', '.join(used)}" if used else ""
-    return [f"{versions['millstream']}; {versions['kafka']} on {versions['java']}{named_clients}"]
+    peers = " and ".join(versions[peer] for peer in ("kafka", "flink") if peer in versions)
+    return [f"{versions['millstream']}; {peers} on {versions['java']}{named_clients}"]
 
 
 def conditions(machine, versions, options):
@@ -273,10 +284,10 @@ def as_json(machine, versions, options, results, verdicts, seconds):
 def arguments():
     parser = argparse.ArgumentParser(prog="cargo xtask bench", description=__doc__.split("\n", 1)[0])
     parser.add_argument("--rounds", type=int, help="default 3; 1 with --quick")
-    parser.add_argument("--only", default=",".join(SECTIONS), help="sections, separated by commas")
+    parser.add_argument("--only", default=",".join(DEFAULT_SECTIONS), help="sections, separated by commas")
     parser.add_argument("--once", nargs="+", default=[], choices=SEPARATE_SECTIONS, metavar="SECTION", help="one round only: %(choices)s")
-    keys = ",".join(cluster_cells.SIDE_KEYS)
-    parser.add_argument("--sides", default=keys, help=f"sides of the three-node sections (default: {keys})")
+    keys = ",".join(SIDE_KEYS)
+    parser.add_argument("--sides", default=keys, help=f"sides of the three-node sections and of nexmark (default: {keys})")
     parser.add_argument("--kills", type=int, help="rounds of the failover section: default 20; 2 with --quick")
     warm_up = "for the replication section (default: %(default)s)"
     seconds = cluster_cells.KAFKA_WARM_UP_SECONDS
@@ -290,6 +301,7 @@ def arguments():
     parser.add_argument("--check", action="store_true", help=f"fail if a figure misses its bound, and is worse than in {REACHED.name}")
     parser.add_argument("--save-reached", action="store_true", help=f"write the missed targets of this run to {REACHED.name}")
     parser.add_argument("--directory", help="where the brokers' data goes (default: the system's temporary folder)")
+    nexmark.add_arguments(parser)
     options = parser.parse_args()
     options.only = options.only.split(",")
     options.uses_tools = not cells.TOOL_SECTIONS.isdisjoint(options.only)
@@ -303,8 +315,9 @@ def arguments():
         parser.error("--save-reached cannot be combined with --quick or --check")
     options.sides = options.sides.split(",")
     options.kills = options.kills or (2 if options.quick else cluster_cells.FAILOVER_ROUNDS)
-    if not set(options.sides) <= set(cluster_cells.SIDE_KEYS) or options.kills < 1:
+    if not set(options.sides) <= set(SIDE_KEYS) or options.kills < 1:
         parser.error(f"sides are {keys}; kills are at least 1")
+    nexmark.check_arguments(parser, options)
     return options
 
 
@@ -315,7 +328,10 @@ def set_up(options):
         subprocess.run(build, check=True, cwd=harness.ROOT)
     if options.only == [cells.Log.section]:
         return
-    subprocess.run([clients.TESTS / "setup", "packages", "kafka"], check=True)
+    if options.only != [nexmark.NAME]:
+        subprocess.run([clients.TESTS / "setup", "packages", "kafka"], check=True)
+    if nexmark.NAME in options.only and nexmark_summary.FLINK.key in options.sides:
+        subprocess.run([clients.TESTS / "setup", "flink"], check=True)
     if "MILLSTREAM" not in os.environ:
         build = ["cargo", "build", "--release", "--package", "millstream"]
         subprocess.run(build, check=True, cwd=harness.ROOT)
@@ -350,10 +366,14 @@ def measure_all(separate_sections, options, results):
         else:
             for side in chosen:
                 measure_cluster(kind, side, options, results)
+    if nexmark.NAME in options.only:
+        nexmark.measure_all(options, results, note)
 
 
 def write_report(separate_sections, machine, named, options, results, seconds):
     """Prints the tables, writes the files and returns the verdicts."""
+    if nexmark.NAME in options.only:
+        separate_sections = [*separate_sections, nexmark_summary]
     verdicts = report.verdicts(results, options.only) + cluster_report.verdicts(results, options.only)
     verdicts += report.default_verdicts(results, options.only)
     verdicts += [it for section in separate_sections if hasattr(section, "verdicts") for it in section.verdicts(results)]

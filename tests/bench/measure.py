@@ -20,11 +20,16 @@ def cpu_seconds(process_id):
 
 def compiler_seconds(process_id):
     """The part of `cpu_seconds` that a JVM's JIT compiler threads have used."""
+    return thread_seconds(process_id, " CompilerThre")
+
+
+def thread_seconds(process_id: int, *name_parts: str) -> float:
+    """The CPU time of the living threads whose name contains one of the parts."""
     ticks = 0
     for thread in os.listdir(f"/proc/{process_id}/task"):
         with contextlib.suppress(OSError), open(f"/proc/{process_id}/task/{thread}/stat") as stat:
             name, fields = stat.read().rsplit(")", 1)
-            if " CompilerThre" in name:
+            if any(part in name for part in name_parts):
                 ticks += sum(map(int, fields.split()[11:13]))
     return ticks / TICKS_PER_SECOND
 
@@ -110,13 +115,17 @@ def processor():
     return os.uname().machine
 
 
+def memory_gibibytes() -> float:
+    return os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+
+
 def machine(directory):
     """The conditions that figures are to be read with."""
     return {
         "at": time.strftime("%Y-%m-%d %H:%M"),
         "processor": processor(),
         "cores": os.cpu_count(),
-        "memory_gib": round(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30, 1),
+        "memory_gib": round(memory_gibibytes(), 1),
         "kernel": os.uname().release,
         "file_system": file_system(directory),
         "sync_ms": round(sync_milliseconds(directory), 3),
