@@ -1,10 +1,15 @@
 """Tests the report's calculations and the parsers of client output: `tests/python tests/bench/checks.py`.
 
-Standard library only: no broker, no client.
+They need no broker, no client and no Flink.
 """
 
+import io
+import pathlib
+import tempfile
 import unittest
 from xml.etree import ElementTree
+
+import duckdb
 
 from tests.bench import (
     cells,
@@ -19,6 +24,9 @@ from tests.bench import (
     transactions,
     windows,
 )
+from tests.bench.nexmark import comparison, heap, queries, summary, usage
+from tests.bench.nexmark.queries import Query
+from tests.bench.nexmark.saved import SavedSamples
 
 FSYNC, REPLICATED, KAFKA_FSYNC, KAFKA = sides.SIDES
 DELIVERED = (
@@ -353,6 +361,158 @@ class Transactions(unittest.TestCase):
         ):
             results.add(exactly_once.Count(windows.FEW_KEYS, emit, guarantee), side, {exactly_once.CPU: cpu})
         self.assertEqual([False, True, True, False], [verdict.met for verdict in exactly_once.verdicts(results)])
+
+
+class NexmarkResuming(unittest.TestCase):
+    QUERY = Query("q0", 1000)
+    SIDES = ["ours", "flink"]
+
+    def setUp(self) -> None:
+        self.path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "samples.jsonl"
+
+    def saved(self, build: str) -> SavedSamples:
+        return SavedSamples(self.path, {"ours": {"q0": build}, "flink": {"q0": "flink"}})
+
+    def test_only_the_missing_rounds_are_run(self) -> None:
+        self.saved("old").add(self.QUERY, "ours", {usage.CPU: 1})
+
+        missing = self.saved("old").missing([self.QUERY], self.SIDES, rounds=2)
+        self.assertEqual(["flink", "ours", "flink"], [side for _, side in missing])
+
+    def test_a_new_binary_repeats_only_our_side(self) -> None:
+        for side in self.SIDES:
+            self.saved("old").add(self.QUERY, side, {usage.CPU: 1})
+
+        self.assertEqual([], self.saved("old").missing([self.QUERY], self.SIDES, rounds=1))
+        self.assertEqual([(self.QUERY, "ours")], self.saved("new").missing([self.QUERY], self.SIDES, rounds=1))
+        self.assertEqual([(self.QUERY, "flink", {usage.CPU: 1})], self.saved("new").current())
+
+    def test_each_size_has_its_own_samples(self) -> None:
+        self.saved("old").add(self.QUERY, "ours", {usage.CPU: 1})
+
+        larger = Query("q0", 2000)
+        self.assertEqual([(larger, "ours")], self.saved("old").missing([self.QUERY, larger], ["ours"], rounds=1))
+
+
+class NexmarkVerdicts(unittest.TestCase):
+    def results(self, small_rounds: int = 3, **cpu_seconds: tuple[float, float]) -> report.Results:
+        """Flink takes 100 s and 1,000 MiB. Ours takes 200 MiB, and 3 s and 30 s unless the query is named."""
+        results = report.Results()
+        for name in queries.NAMES:
+            small, large = cpu_seconds.get(name, (3, 30))
+            for _ in range(small_rounds):
+                results.add(Query(name, summary.SMALL), summary.OURS, {usage.CPU: small})
+            results.add(Query(name, summary.LARGE), summary.OURS, {usage.CPU: large, usage.MEMORY: 200})
+            results.add(Query(name, summary.LARGE), summary.FLINK, {usage.CPU: 100, usage.MEMORY: 1000})
+        return results
+
+    def met(self, results: report.Results) -> list[bool]:
+        return [verdict.met for verdict in summary.verdicts(results)]
+
+    def test_there_are_no_verdicts_without_the_large_input(self) -> None:
+        results = report.Results()
+        results.add(Query("q0", summary.SMALL), summary.OURS, {usage.CPU: 1})
+        self.assertEqual([], self.met(results))
+
+    def test_the_mean_is_geometric(self) -> None:
+        results = self.results(q0=(1, 10), q1=(9, 90))
+        self.assertAlmostEqual(0.3, summary.mean_ratio(results, summary.all_queries(summary.LARGE)[:2], usage.CPU))
+        self.assertEqual([True] * 4, self.met(results))
+
+    def test_one_query_above_flink_is_named(self) -> None:
+        results = self.results(q5=(11, 110))
+        self.assertEqual([True, False, True, True], self.met(results))
+        self.assertEqual(("q5 1.10×",), list(summary.verdicts(results))[1].details)
+
+    def test_growth_counts_only_above_two_seconds(self) -> None:
+        self.assertTrue(self.met(self.results(q2=(2, 30)))[-1])
+        self.assertFalse(self.met(self.results(q2=(2.2, 30)))[-1])
+
+    def test_growth_needs_three_rounds(self) -> None:
+        self.assertEqual([True, True, True, False], self.met(self.results(small_rounds=2)))
+
+    def test_a_failed_query_meets_no_bound(self) -> None:
+        results = self.results()
+        results.fail(Query("q7", summary.LARGE), summary.OURS, "the results differ from SQL")
+        self.assertEqual([False] * 4, self.met(results))
+
+
+class NexmarkHeap(unittest.TestCase):
+    def chosen(self, costs: dict[int, tuple[float, float] | None]) -> float:
+        """`costs` has the CPU and collector seconds of each heap that may be tried. None runs out of memory."""
+
+        def run(size: int) -> usage.Sample:
+            if costs[size] is None:
+                raise heap.TooSmall
+            cpu, collector = costs[size]
+            return {usage.CPU: cpu, usage.COLLECTOR: collector, usage.HEAP: size}
+
+        return heap.smallest_sufficient([1, 2, 4], run)[usage.HEAP]
+
+    def test_the_heap_doubles_while_that_saves_a_tenth(self) -> None:
+        self.assertEqual(1, self.chosen({1: (100, 9)}))
+        self.assertEqual(1, self.chosen({1: (100, 30), 2: (95, 25)}))
+        self.assertEqual(4, self.chosen({1: None, 2: (100, 40), 4: (80, 20)}))
+
+    def test_the_machine_limits_the_heap(self) -> None:
+        self.assertEqual([1, 2, 4], heap.sizes_gib(8))
+        self.assertRaises(heap.TooSmall, self.chosen, {1: None, 2: None, 4: None})
+
+
+class NexmarkQueries(unittest.TestCase):
+    def test_each_example_has_a_query_for_flink(self) -> None:
+        for folder, pattern in ((queries.EXAMPLES, "q*.yaml"), (queries.FLINK_FOLDER, "*.sql")):
+            self.assertEqual(set(queries.NAMES), {path.stem for path in folder.glob(pattern)})
+
+    def test_only_the_interval_is_added_to_a_pipeline(self) -> None:
+        for name in queries.NAMES:
+            example = (queries.EXAMPLES / f"{name}.yaml").read_text().splitlines()
+            added = ("emit: interval", "emit_interval: 2s")
+            self.assertEqual(example, [line for line in queries.pipeline(name).splitlines() if line.strip() not in added])
+
+
+class NexmarkComparison(unittest.TestCase):
+    REFERENCE = "SELECT id::TEXT AS key, id * 10 AS bids, rounded(id / 3) AS average FROM range(1, 3) AS ids(id);"
+    FIRST = '1\t{"bids":10,"average":0.33333333333333337}'
+    SECOND = '2\t{"bids":20.0,"average":0.6666666666666666}'
+
+    def wrong(self, *lines: str, reference: str = REFERENCE, reshaping: str = comparison.AS_WRITTEN) -> list[str]:
+        """The count and the kind of each difference."""
+        with tempfile.NamedTemporaryFile("w") as file, duckdb.connect() as database:
+            file.writelines(f"{line}\n" for line in lines)
+            file.flush()
+            differences = comparison.differences(database, reference, pathlib.Path(file.name), reshaping)
+        return [" ".join(difference.split()[:2]) for difference in differences]
+
+    def test_order_and_rounding_errors_do_not_matter(self) -> None:
+        self.assertEqual([], self.wrong(self.SECOND, self.FIRST))
+
+    def test_missing_and_repeated_results_are_found(self) -> None:
+        self.assertEqual(["2 missing"], self.wrong())
+        self.assertEqual(["1 missing"], self.wrong(self.FIRST))
+        self.assertEqual(["1 unexpected"], self.wrong(self.FIRST, self.SECOND, self.SECOND))
+
+    def test_a_wrong_key_or_field_is_found(self) -> None:
+        for right, changed in (("1\t", "3\t"), (":10,", ":10.2,"), (":10,", ":null,"), ("}", ',"more":1}')):
+            self.assertEqual(["1 missing", "1 unexpected"], self.wrong(self.FIRST.replace(right, changed), self.SECOND))
+
+    def test_a_wrong_average_is_found(self) -> None:
+        for average in ("0.333333", "null"):
+            self.assertEqual(["1 inexact"], self.wrong(f'1\t{{"bids":10,"average":{average}}}', self.SECOND))
+
+    def test_flinks_keys_are_read_as_ours(self) -> None:
+        for key, flinks in (("7", '{"id":7}'), ('["a",7]', '{"name":"a","id":7}')):
+            reference = f"SELECT '{key}' AS key, 1 AS bids"
+            self.assertEqual([], self.wrong(f'{flinks}\t{{"bids":1}}', reference=reference, reshaping=comparison.FLINK_KEYS))
+
+    def test_the_order_within_a_list_matters(self) -> None:
+        reference = """SELECT '[{"price":2},{"price":1}]' AS value"""
+        self.assertEqual([], self.wrong('\t[{"price":2},{"price":1}]', reference=reference))
+        self.assertEqual(["1 missing", "1 unexpected"], self.wrong('\t[{"price":1},{"price":2}]', reference=reference))
+
+    def test_only_the_latest_update_of_a_living_key_counts(self) -> None:
+        updates = io.BytesIO(b"a\t1\nb\t2\na\t3\nb\t\n")
+        self.assertEqual([b"a\t3\n"], list(comparison.latest_lines(updates)))
 
 
 if __name__ == "__main__":
