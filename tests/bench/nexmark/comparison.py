@@ -6,7 +6,10 @@ from collections.abc import Iterable, Iterator
 
 import duckdb
 
-MEMORY_LIMIT = "8GB"
+from tests.bench import measure
+
+# Neither Flink nor the node runs meanwhile.
+MEMORY_SHARE = 0.6
 SHOWN_MAX = 2
 ROUNDING_ERROR = 1e-12
 # `rounded` marks a column that may differ by a rounding error. Its type is what the comparison recognises.
@@ -29,7 +32,7 @@ FLINK_RANKS = """
 def connect(tables: pathlib.Path, spill_directory: pathlib.Path) -> duckdb.DuckDBPyConnection:
     settings = {
         "autoinstall_known_extensions": False,
-        "memory_limit": MEMORY_LIMIT,
+        "memory_limit": f"{measure.memory_gibibytes() * MEMORY_SHARE:.1f}GiB",
         "preserve_insertion_order": False,
         "temp_directory": str(spill_directory),
     }

@@ -16,6 +16,8 @@ from tests.harness import server as harness
 
 VERSION = "2.2.1"
 INSTALLED = harness.TESTS / ".cache" / "flink"
+# It logs to standard error, so the log does not mix with the replies.
+LOGGING = harness.TESTS / "peers" / "kafka" / "log4j2-tools.xml"
 SETTINGS = {
     "parallelism.default": 2,
     "taskmanager.numberOfTaskSlots": 2,
@@ -94,7 +96,7 @@ def running(directory: pathlib.Path, heap_gib: int) -> Iterator[Jvm]:
     """`directory` is created for Flink's files, and removed at the end."""
     settings = SETTINGS | {"execution.checkpointing.dir": (directory / "checkpoints").as_uri()}
     command = [
-        "java", f"-Xms{heap_gib}g", f"-Xmx{heap_gib}g", *FLAGS, f"-Djava.io.tmpdir={directory}",
+        "java", f"-Xms{heap_gib}g", f"-Xmx{heap_gib}g", *FLAGS, f"-Djava.io.tmpdir={directory}", f"-Dlog4j2.configurationFile={LOGGING}",
         "-cp", f"{INSTALLED}/classes:{INSTALLED}/lib/*", "Jobs", *(f"{key}={value}" for key, value in settings.items()),
     ]  # fmt: skip
 

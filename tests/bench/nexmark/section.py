@@ -49,6 +49,7 @@ def check_arguments(parser: argparse.ArgumentParser, options: argparse.Namespace
         parser.error(f"--perf needs --only {NAME} and one query")
     if options.perf:
         options.sides = [OURS.key]
+        options.rounds = 1
     if NAME in options.only and SIDES.keys().isdisjoint(options.sides):
         parser.error(f"the sides of {NAME} are {','.join(SIDES)}")
 

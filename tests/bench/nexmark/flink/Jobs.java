@@ -1,6 +1,5 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
-import java.io.PrintStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import org.apache.flink.configuration.Configuration;
@@ -19,14 +18,9 @@ public class Jobs {
             settings.setString(parts[0], parts[1]);
         }
 
-        // Flink's log must not mix with the replies.
-        PrintStream replies = System.out;
-        System.setOut(System.err);
-
         BufferedReader requests = new BufferedReader(new InputStreamReader(System.in));
         for (String request = requests.readLine(); request != null; request = requests.readLine()) {
-            replies.println(reply(request, settings));
-            replies.flush();
+            System.out.println(reply(request, settings));
         }
         System.exit(0);
     }
