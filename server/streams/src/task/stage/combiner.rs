@@ -16,7 +16,6 @@ use bytes::{Bytes, BytesMut};
 use deployment::operation::{EmitSpec, Operation};
 use deployment::stage::Combining;
 use hashbrown::HashTable;
-use hashbrown::hash_table::Entry;
 use model::{Offset, PartitionIndex, Timestamp};
 use plugin::window_aggregator::Member;
 use plugin::{Accumulated, Batch, BatchBuilder, Pane, Window, WindowAggregator};
@@ -53,6 +52,25 @@ struct Origin {
     /// Its index in the delivery.
     result: usize,
     behind_ms: u32,
+}
+
+struct Admitted<'a> {
+    key: &'a [u8],
+    timestamp: Timestamp,
+    span: Span,
+}
+
+#[derive(Default)]
+struct Grouping<'a> {
+    groups: Vec<Group>,
+    latest: HashTable<LatestGroup<'a>>,
+}
+
+/// The group that takes the next row of a key in some windows, unless it is full.
+struct LatestGroup<'a> {
+    hash: u64,
+    key: &'a [u8],
+    index: usize,
 }
 
 /// Rows with one key and the same windows.
@@ -97,7 +115,9 @@ impl Combiner {
 
     /// The results have their envelopes.
     pub(super) fn combine(&mut self, results: &mut Vec<ResultRow>) {
-        let Candidates { rows, origins, groups } = self.candidates(results);
+        let Some(Candidates { rows, origins, groups }) = self.candidates(results) else {
+            return;
+        };
         let Some(Accumulated {
             accumulators,
             rejections,
@@ -139,7 +159,8 @@ impl Combiner {
         results.retain(|_| is_replaced.next() == Some(false));
     }
 
-    fn candidates(&self, results: &[ResultRow]) -> Candidates {
+    /// `None` if a carried time falls. The reader would raise it, and could then find a record late that is not late here.
+    fn candidates(&self, results: &[ResultRow]) -> Option<Candidates> {
         let mut builder = BatchBuilder::new(0, PartitionIndex::new(0), Offset::ZERO);
         let size_bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
         let content_bytes = results
@@ -147,71 +168,52 @@ impl Combiner {
             .map(|result| size_bytes(&result.key) + size_bytes(&result.value));
         builder.reserve(results.len(), content_bytes.sum());
 
-        let mut origins: Vec<Origin> = Vec::with_capacity(results.len());
-        let mut groups: Vec<Group> = Vec::new();
-        // Each has its hash, its key and the index of the latest group.
-        let mut known: HashTable<(u64, &[u8], usize)> = HashTable::new();
+        let mut origins = Vec::with_capacity(results.len());
+        let mut grouping = Grouping::default();
+        let mut carried = None;
 
         for (index, result) in results.iter().enumerate() {
-            let Some((key, timestamp, span, behind_ms)) = self.admit(result) else {
+            let Some(envelope) = envelope_of(result) else {
                 continue;
             };
-            let own_headers = &result.headers[..result.headers.len() - 1];
-            let headers = own_headers.iter().filter(|header| ResultRow::is_written(header));
-            let headers = headers.map(|header| (header.name.as_bytes(), header.value.as_deref()));
-            let row = builder.len() as u32;
-            if builder
-                .push(
-                    Offset::new(row.into()),
-                    timestamp,
-                    Some(key),
-                    result.value.as_deref(),
-                    headers,
-                )
-                .is_err()
-            {
-                break;
+            if std::mem::replace(&mut carried, envelope.time) > envelope.time {
+                return None;
             }
+            let Some(Admitted { key, timestamp, span }) = self.admit(result, &envelope) else {
+                continue;
+            };
+
+            let row = builder.len() as u32;
+            let offset = Offset::new(row.into());
+            let value = result.value.as_deref();
+            builder
+                .push(offset, timestamp, Some(key), value, own_headers(result))
+                .ok()?;
+            grouping.add(row, key, span, self.hasher.hash(key) ^ spread(span));
+
+            let behind_ms = carried.map_or(0, |time| time.millis() - timestamp.millis());
             origins.push(Origin {
                 result: index,
-                behind_ms,
+                behind_ms: u32::try_from(behind_ms.max(0)).unwrap_or(u32::MAX),
             });
-
-            let hash = self.hasher.hash(key) ^ spread(span);
-            let is_same = |(_, other, group): &(u64, &[u8], usize)| *other == key && groups[*group].span == span;
-            let latest = match known.entry(hash, is_same, |(hash, ..)| *hash) {
-                Entry::Occupied(entry) => &mut entry.into_mut().2,
-                Entry::Vacant(entry) => &mut entry.insert((hash, key, usize::MAX)).into_mut().2,
-            };
-            match groups.get_mut(*latest) {
-                Some(group) if group.rows.len() < PARTIAL_RECORDS_MAX as usize => group.rows.push(row),
-                _ => {
-                    *latest = groups.len();
-                    groups.push(Group { span, rows: vec![row] });
-                }
-            }
         }
 
-        Candidates {
+        Some(Candidates {
             rows: builder.finish(),
             origins,
-            groups,
-        }
+            groups: grouping.groups,
+        })
     }
 
-    /// The key, the event time and the windows of a record that can be combined, and how far it is behind.
+    /// `None` for a record that must stay whole.
     #[inline]
-    fn admit<'a>(&self, result: &'a ResultRow) -> Option<(&'a [u8], Timestamp, Span, u32)> {
+    fn admit<'a>(&self, result: &'a ResultRow, envelope: &Envelope) -> Option<Admitted<'a>> {
         let key = result.key.as_deref().filter(|key| key.len() <= KEY_BYTES_MAX)?;
-        let envelope = envelope_of(result).filter(|_| result.value.is_some() && result.window.is_none())?;
-        let Content::Record {
-            timestamp,
-            has_time: true,
-        } = envelope.content
-        else {
+        let Content::Record { timestamp, has_time } = envelope.content else {
             return None;
         };
-        if !(0..=self.rules.windows.time_ms_max()).contains(&timestamp.millis()) {
+        let has_windows = has_time && (0..=self.rules.windows.time_ms_max()).contains(&timestamp.millis());
+        if !has_windows || result.value.is_none() || result.window.is_some() {
             return None;
         }
 
@@ -222,13 +224,8 @@ impl Combiner {
         }
 
         let count = 1 + windows.count();
-        let behind_ms = envelope.time.map_or(0, |time| time.millis() - timestamp.millis());
-        Some((
-            key,
-            timestamp,
-            Span { first, count },
-            behind_ms.clamp(0, u32::MAX.into()) as u32,
-        ))
+        let span = Span { first, count };
+        Some(Admitted { key, timestamp, span })
     }
 
     /// One accumulator for each group. `None` if there is nothing to combine, or the records are too large for that.
@@ -255,6 +252,33 @@ impl Combiner {
         let member_bytes = members * (2 * key_bytes + MEMBER_OVERHEAD_BYTES);
         accumulator.len() <= self.bytes_max && self.member_bytes_max.is_none_or(|limit| member_bytes <= limit)
     }
+}
+
+impl<'a> Grouping<'a> {
+    #[inline]
+    fn add(&mut self, row: u32, key: &'a [u8], span: Span, hash: u64) {
+        let groups = &mut self.groups;
+        let index = groups.len();
+        let is_same = |latest: &LatestGroup<'_>| latest.key == key && groups[latest.index].span == span;
+        let entry = self.latest.entry(hash, is_same, |latest| latest.hash);
+        let latest = entry.or_insert(LatestGroup { hash, key, index }).into_mut();
+
+        match groups.get_mut(latest.index) {
+            Some(group) if group.rows.len() < PARTIAL_RECORDS_MAX as usize => group.rows.push(row),
+            _ => {
+                latest.index = index;
+                groups.push(Group { span, rows: vec![row] });
+            }
+        }
+    }
+}
+
+/// The headers that the aggregate would see.
+#[inline]
+fn own_headers(result: &ResultRow) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> + Clone {
+    let before_envelope = &result.headers[..result.headers.len() - 1];
+    let written = before_envelope.iter().filter(|header| ResultRow::is_written(header));
+    written.map(|header| (header.name.as_bytes(), header.value.as_deref()))
 }
 
 /// The latest event time of some rows, and what else their partial result says about them.
