@@ -365,7 +365,7 @@ fn decode(
     };
     let span = usize::try_from(last.last_offset - first.first_offset + 1).unwrap_or(0);
     let start = Offset::from_wire(first.first_offset).unwrap_or_default();
-    let decoded = Decoding::new(&row.records, start, &[]).part(span, bytes_max);
+    let decoded = Decoding::new(&row.records, start, &[]).part::<Vec<Record>>(span, bytes_max);
     let decoded = decoded.map_err(|damage| damage.of(&topic.name.partition(index)))?;
     Ok((decoded.records, decoded.next))
 }

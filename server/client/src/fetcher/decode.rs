@@ -41,7 +41,7 @@ impl PartitionAnswer {
     ) -> Result<Decoded<R>, Error> {
         let mut decoding = self.decoding(position, limits.isolation);
         decoding.content_bytes_max = limits.bytes_max.saturating_mul(EXPANSION_MAX);
-        let read = decoding.part_as(limits.records_max, DECODED_BYTES_MAX);
+        let read = decoding.part(limits.records_max, DECODED_BYTES_MAX);
         read.map_err(|damage| damage.of(partition))
     }
 
@@ -139,11 +139,11 @@ impl<'a> Decoding<'a> {
     }
 
     /// Decodes batches until a limit is reached. Reaching `records_max` finishes decoding.
-    pub(crate) fn part(&mut self, records_max: usize, bytes_max: usize) -> Result<Decoded, CorruptBatch> {
-        self.part_as(records_max, bytes_max)
-    }
-
-    fn part_as<R: Keeping>(&mut self, records_max: usize, bytes_max: usize) -> Result<Decoded<R>, CorruptBatch> {
+    pub(crate) fn part<R: Keeping>(
+        &mut self,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Result<Decoded<R>, CorruptBatch> {
         let position = self.position;
         let mut decoded = Decoded {
             records: R::default(),
@@ -279,6 +279,7 @@ pub(super) fn control_type(batch: &Bytes) -> Option<ControlType> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::LentRecords;
     use model::record_batch::{BatchBuilder, BatchOptions, BatchProducer, Compression};
     use model::{ProducerEpoch, ProducerId, Timestamp};
 
@@ -309,6 +310,44 @@ mod tests {
         let arrivals = append_times(&[batch(appended, &["a", "b"]), batch(options(2), &["c"])].concat());
         assert_eq!(arrivals.time_of(Offset::new(1)), Some(Timestamp::from_millis(8_000)));
         assert_eq!(arrivals.time_of(Offset::new(2)), None);
+    }
+
+    /// Takes them two at a time.
+    fn lent_values(bytes: &[u8], position: i64, records_max: usize) -> (Vec<String>, i64) {
+        let bytes = Bytes::copy_from_slice(bytes);
+        let mut decoding = Decoding::new(&bytes, Offset::new(position), &[]);
+        let Decoded { mut records, next, .. } = decoding.part::<LentRecords>(records_max, ALL).unwrap();
+
+        let mut values = Vec::new();
+        while !records.is_empty() {
+            let (left, goal) = (records.len(), values.len() + 2);
+            records.take_while(|record| {
+                let is_wanted = values.len() < goal;
+                values.extend(is_wanted.then(|| String::from_utf8_lossy(record.value.unwrap()).into_owned()));
+                is_wanted
+            });
+            assert_eq!(records.len(), left.saturating_sub(2));
+        }
+        (values, next.get())
+    }
+
+    #[test]
+    fn lent_records_are_those_from_the_position_up_to_the_limit_or_a_malformed_one() {
+        let compressed = BatchOptions {
+            compression: Compression::Lz4,
+            ..options(3)
+        };
+        let bytes = [batch(options(0), &["a", "b", "c"]), batch(compressed, &["d", "e", "f"])].concat();
+        let values = |letters: &str| Vec::from_iter(letters.chars().map(String::from));
+        assert_eq!(lent_values(&bytes, 1, ALL), (values("bcdef"), 6));
+        assert_eq!(lent_values(&bytes, 1, 3), (values("bcd"), 4));
+
+        // The last record claims a header that it lacks.
+        let mut malformed = batch(options(0), &["a", "b", "c"]).to_vec();
+        *malformed.last_mut().unwrap() = 2;
+        let checksum = model::checksum::crc32c(&malformed[21..]);
+        malformed[17..21].copy_from_slice(&checksum.to_be_bytes());
+        assert_eq!(lent_values(&malformed, 0, ALL), (values("ab"), 2));
     }
 
     fn transactional(base_offset: i64, producer: i64) -> BatchOptions {
@@ -421,9 +460,9 @@ mod tests {
         assert_eq!(damage.offset, Offset::new(1));
         assert!(matches!(damage.source, BatchError::Checksum { .. }), "{damage:?}");
         let mut decoding = Decoding::new(&bytes, Offset::ZERO, &[]);
-        assert_eq!(decoding.part(ALL, 1).unwrap().next, Offset::new(1));
+        assert_eq!(decoding.part::<Vec<Record>>(ALL, 1).unwrap().next, Offset::new(1));
         assert!(!decoding.is_over());
-        assert_eq!(decoding.part(ALL, 1).unwrap_err().offset, Offset::new(1));
+        assert_eq!(decoding.part::<Vec<Record>>(ALL, 1).unwrap_err().offset, Offset::new(1));
     }
 
     #[test]
@@ -446,7 +485,10 @@ mod tests {
         assert_eq!(values(&decoded), [(1, "other"), (3, "kept")]);
         assert_eq!((decoded.next, decoded.hidden_offsets), (Offset::new(5), 3));
         let mut decoding = Decoding::new(&bytes, Offset::ZERO, &aborted);
-        let parts = [decoding.part(ALL, 1).unwrap(), decoding.part(ALL, 1).unwrap()];
+        let parts = [
+            decoding.part::<Vec<Record>>(ALL, 1).unwrap(),
+            decoding.part::<Vec<Record>>(ALL, 1).unwrap(),
+        ];
         assert_eq!(parts.each_ref().map(values), [vec![(1, "other")], vec![(3, "kept")]]);
     }
 }

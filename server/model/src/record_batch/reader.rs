@@ -431,27 +431,14 @@ pub struct Records {
 }
 
 impl Records {
-    /// An upper bound on the number of remaining records.
-    #[must_use]
-    pub fn remaining(&self) -> usize {
-        let count = usize::try_from(self.header.record_count - self.next_index).unwrap_or(0);
-        count.min((self.payload.len() - self.at) / RECORD_BYTES_MIN)
-    }
-
-    /// Like [`Records::remaining`], for those at or above an offset.
+    /// An upper bound on the number of remaining records at or above an offset.
     #[must_use]
     pub fn remaining_from(&self, offset: Offset) -> usize {
+        let count = usize::try_from(self.header.record_count - self.next_index).unwrap_or(0);
         let offsets = usize::try_from(self.header.next_offset().since(offset)).unwrap_or(0);
-        self.remaining().min(offsets)
-    }
-
-    #[inline(always)]
-    fn step(&mut self, index: i32) -> Result<Record, BatchError> {
-        let mut rest = &self.payload[self.at..];
-        let before = rest.len();
-        let raw = take_record(&mut rest, index)?;
-        self.at += before - rest.len();
-        Ok(raw.view(&self.header, index)?.shared(&self.payload))
+        count
+            .min(offsets)
+            .min((self.payload.len() - self.at) / RECORD_BYTES_MIN)
     }
 
     /// Lends the next records to `take`, each with its buffer, until it returns false. That record stays the next. Returns whether the
@@ -461,20 +448,29 @@ impl Records {
     /// If a record is malformed or bytes follow the last one.
     #[inline]
     pub fn lend(&mut self, mut take: impl FnMut(RecordView<'_>, &Bytes) -> bool) -> Result<bool, BatchError> {
-        while self.next_index < self.header.record_count {
-            let mut rest = &self.payload[self.at..];
-            let record = take_record(&mut rest, self.next_index)?.view(&self.header, self.next_index)?;
+        while let Some((record, end)) = self.peek()? {
             if !take(record, &self.payload) {
                 return Ok(false);
             }
-            self.at = self.payload.len() - rest.len();
+            self.at = end;
             self.next_index += 1;
         }
+        Ok(true)
+    }
 
-        if self.at < self.payload.len() {
+    /// The next record, and where it ends in the payload.
+    #[inline(always)]
+    fn peek(&self) -> Result<Option<(RecordView<'_>, usize)>, BatchError> {
+        let mut rest = &self.payload[self.at..];
+        if self.next_index < self.header.record_count {
+            let record = take_record(&mut rest, self.next_index)?.view(&self.header, self.next_index)?;
+            return Ok(Some((record, self.payload.len() - rest.len())));
+        }
+
+        if !rest.is_empty() {
             return Err(BatchError::TrailingBytes(self.header.record_count));
         }
-        Ok(true)
+        Ok(None)
     }
 }
 
@@ -482,21 +478,19 @@ impl Iterator for Records {
     type Item = Result<Record, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let count = self.header.record_count;
-        if self.next_index > count {
-            return None;
+        match self.peek().transpose()? {
+            Ok((record, end)) => {
+                let record = record.shared(&self.payload);
+                self.at = end;
+                self.next_index += 1;
+                Some(Ok(record))
+            }
+            Err(error) => {
+                self.at = self.payload.len();
+                self.next_index = self.header.record_count;
+                Some(Err(error))
+            }
         }
-        let index = self.next_index;
-        self.next_index += 1;
-        if index == count {
-            return (self.at < self.payload.len()).then_some(Err(BatchError::TrailingBytes(count)));
-        }
-        let record = self.step(index);
-        if record.is_err() {
-            self.next_index = count.saturating_add(1);
-            self.header.record_count = count.min(i32::MAX - 1);
-        }
-        Some(record)
     }
 }
 
