@@ -14,6 +14,7 @@ mod group;
 mod order;
 mod part;
 mod sketch;
+mod stored_call;
 mod sum;
 #[cfg(test)]
 mod tests;
@@ -27,20 +28,23 @@ use model::Timestamp;
 
 use crate::budget::Budget;
 use crate::compile::{Place, Scope, compile};
-use crate::encode::{Style, json_of, write_string};
+use crate::encode::{Style, Writer, json_of, write_string};
 use crate::error::{Cause, CompileError, Error};
 use crate::evaluate::evaluate;
 use crate::node::{Node, Operation, Uses};
-use crate::number::{Arithmetic, Number};
+use crate::number::Number;
 use crate::record::{Payload, Record};
 use crate::value::Value;
 pub use group::{Group, Index};
 use part::Part;
+use stored_call::StoredCall;
 
 const VERSION: u8 = 1;
 /// More parts than the fields of any file have, with those that edits leave unused.
 const PARTS_MAX: usize = 1 << 18;
 const COUNT_BYTES_MAX: usize = 10;
+/// A number in a result, with its punctuation.
+const USUAL_FIELD_BYTES: usize = 16;
 
 pub(crate) const AGGREGATE_FUNCTIONS: [&str; 10] = [
     "count",
@@ -251,33 +255,51 @@ impl Aggregator {
             window: Some(window),
             ..Record::new(&key, &absent)
         };
-        let (mut object, mut failure) = (vec![b'{'], None);
+        let calls = self.calls.iter();
+        let calls = Vec::from_iter(calls.map(|(call, first)| StoredCall::new(call.function, &parts[*first..])));
+
+        let field_bytes = self.fields.iter().map(|field| field.name.len() + USUAL_FIELD_BYTES);
+        let mut object = Vec::with_capacity(field_bytes.chain(calls.iter().map(StoredCall::kept_bytes)).sum());
+        let mut failure = None;
+        object.push(b'{');
         for (at, field) in self.fields.iter().enumerate() {
-            let json = self.field(field, &parts, &record, &budget).unwrap_or_else(|error| {
-                failure.get_or_insert_with(|| error.within(&field.source));
-                b"null".to_vec()
-            });
             object.extend((at > 0).then_some(b','));
             object.extend_from_slice(&field.name);
             object.push(b':');
-            object.extend_from_slice(&json);
+
+            let start = object.len();
+            if let Err(error) = field.write(&calls, &record, &budget, &mut object) {
+                failure.get_or_insert_with(|| error.within(&field.source));
+                object.truncate(start);
+                object.extend_from_slice(b"null");
+            }
         }
         object.push(b'}');
         (object, failure)
     }
+}
 
-    fn field(&self, field: &Field, parts: &[&[u8]], record: &Record<'_>, budget: &Budget) -> Result<Vec<u8>, Error> {
-        let mut results = Vec::with_capacity(field.calls.len());
-        for index in &field.calls {
-            let (call, first) = &self.calls[*index];
-            results.push(call.function.result(&parts[*first..], budget)?);
+impl Field {
+    /// `calls` are those of all fields.
+    fn write(
+        &self,
+        calls: &[StoredCall<'_>],
+        record: &Record<'_>,
+        budget: &Budget,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Error> {
+        let mut results = Vec::with_capacity(self.calls.len());
+        for index in &self.calls {
+            results.push(calls[*index].result(budget)?);
         }
-        let value = match evaluate(&field.root, record, &results, budget) {
+
+        let value = match evaluate(&self.root, record, &results, budget) {
             // As in SQL, a calculation with the average of no values is null.
             Err(error) if error.cause() == Cause::Null => Value::Null,
             other => other?,
         };
-        json_of(&value, Style::Original, budget)
+        let style = Style::Original;
+        Writer { style, budget, out }.value(&value, 0)
     }
 }
 
@@ -536,31 +558,6 @@ impl Function {
             Function::ExactDistinct => vec![Part::ExactDistinct],
             Function::Top(size) => vec![Part::Top(size)],
             Function::Percentile(_) => vec![Part::Buckets, Part::Min, Part::Max],
-        }
-    }
-
-    /// `parts` begins with those of this function.
-    fn result(self, parts: &[&[u8]], budget: &Budget) -> Result<Value<'static>, Error> {
-        let bytes = parts[0];
-        match self {
-            Function::Count => part::count(bytes).map(Value::int).ok_or_else(damaged),
-            Function::Distinct => Ok(Value::int(sketch::distinct_count(bytes))),
-            Function::ExactDistinct => sketch::exact_count(bytes).map(Value::int),
-            Function::Top(_) => group::check_list(bytes).and_then(|()| top::items(bytes, budget)),
-            _ if bytes.is_empty() => Ok(Value::Null),
-            Function::Sum => sum::total(bytes).ok_or_else(damaged),
-            Function::Average => match (sum::total(bytes), part::count(parts[1])) {
-                (Some(Value::Number(sum, _)), Some(count)) => {
-                    sum.calculate(Arithmetic::Divide, Number::int(count)).map(Value::number)
-                }
-                _ => Err(damaged()),
-            },
-            Function::Min | Function::Max => extreme::read(bytes, budget),
-            Function::First | Function::Last => extreme::read(extreme::after_position(bytes), budget),
-            Function::Percentile(share) => {
-                let bounds = [extreme::read(parts[1], budget)?, extreme::read(parts[2], budget)?];
-                sketch::percentile(bytes, share, bounds)
-            }
         }
     }
 }

@@ -3,13 +3,14 @@
 //! Keys and identities decide where state is stored, so their form must not change.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::budget::Budget;
 use crate::error::{Error, quoted};
-use crate::json::Json;
+use crate::json::{Json, plain_bytes};
 use crate::number::Kind;
 use crate::time;
 use crate::time_text::usual_form;
@@ -79,10 +80,20 @@ pub(crate) struct Writer<'a> {
 }
 
 pub(crate) fn json_of(value: &Value<'_>, style: Style, budget: &Budget) -> Result<Vec<u8>, Error> {
-    let mut json = Vec::with_capacity(value.cost().min(RESULT_BYTES_MAX));
+    let mut json = Vec::with_capacity(size_hint(value));
     let out = &mut json;
     Writer { style, budget, out }.value(value, 0)?;
     Ok(json)
+}
+
+/// About the size of a value's JSON.
+#[inline]
+pub(crate) fn size_hint(value: &Value<'_>) -> usize {
+    let json_bytes = match value {
+        Value::Json(json) => json.raw().len(),
+        _ => 0,
+    };
+    (value.cost() + json_bytes).min(RESULT_BYTES_MAX)
 }
 
 impl Writer<'_> {
@@ -93,6 +104,7 @@ impl Writer<'_> {
             (Value::Json(json), Style::Original) => self.raw(json.raw()),
             (Value::List(_) | Value::Map(_) | Value::Json(_), _) => self.collection(value, deeper(depth)?),
             (Value::Text(text), Style::Identity) => self.string(usual_form(text).as_deref().unwrap_or(text)),
+            (Value::Text(text), _) => self.string(text),
             (Value::Bytes(bytes), _) => self.string(&STANDARD.encode(bytes)),
             (Value::Type(name), _) => Err(Error::new(format!("the type `{name}` cannot be written; use string()"))),
             (Value::Bool(_) | Value::Number(..), _) => self.raw(plain_text(value).unwrap_or_default().as_bytes()),
@@ -108,19 +120,26 @@ impl Writer<'_> {
         self.raw(b"{")?;
 
         if let Some(object) = object {
+            // Unchanged fields that have only commas between them are copied at once.
+            let mut unchanged = 0..0;
             for field in object.children() {
-                self.budget.charge(edits.len() + field.raw_name().len())?;
-                let Some(at) = edits.iter().position(|edit| field.is_named(edit.name)) else {
-                    self.comma(&mut is_first);
-                    self.out.extend_from_slice(field.raw_name());
-                    self.out.push(b':');
-                    self.raw(field.raw())?;
-                    continue;
-                };
-                if !std::mem::replace(&mut is_done[at], true) {
-                    self.edited_field(Some(object), &edits[at], &mut is_first)?;
+                self.budget.charge(edits.len())?;
+                let edit = edits.iter().position(|edit| field.is_named(edit.name));
+                match field.field_span().filter(|_| edit.is_none()) {
+                    Some(span) if span.start == unchanged.end + 1 && !unchanged.is_empty() => unchanged.end = span.end,
+                    Some(span) => self.fields_at(object, std::mem::replace(&mut unchanged, span), &mut is_first)?,
+                    None => {
+                        self.fields_at(object, std::mem::take(&mut unchanged), &mut is_first)?;
+                        self.budget.charge(field.raw_name().len())?;
+                        match edit {
+                            None => self.field_without_spaces(field, &mut is_first)?,
+                            Some(at) if std::mem::replace(&mut is_done[at], true) => {}
+                            Some(at) => self.edited_field(Some(object), &edits[at], &mut is_first)?,
+                        }
+                    }
                 }
             }
+            self.fields_at(object, unchanged, &mut is_first)?;
         }
 
         for (edit, is_done) in edits.iter().zip(is_done) {
@@ -129,6 +148,22 @@ impl Writer<'_> {
             }
         }
         self.raw(b"}")
+    }
+
+    #[inline]
+    fn fields_at(&mut self, object: Json<'_>, span: Range<usize>, is_first: &mut bool) -> Result<(), Error> {
+        if span.is_empty() {
+            return Ok(());
+        }
+        self.comma(is_first);
+        self.raw(&object.scanned()[span])
+    }
+
+    fn field_without_spaces(&mut self, field: Json<'_>, is_first: &mut bool) -> Result<(), Error> {
+        self.comma(is_first);
+        self.out.extend_from_slice(field.raw_name());
+        self.out.push(b':');
+        self.raw(field.raw())
     }
 
     /// `parent` is the object that has the field so far.
@@ -184,17 +219,16 @@ impl Writer<'_> {
     }
 
     fn object(&mut self, entries: &[Entry<'_>], depth: usize) -> Result<(), Error> {
-        let mut fields = Vec::with_capacity(entries.len());
-        for (key, item) in entries {
-            let name = plain_text(key).ok_or_else(|| key.mismatch("the name of a field", "a string"))?;
-            fields.push((name, item));
-        }
+        let mut entries = Cow::Borrowed(entries);
         if self.style == Style::Identity {
-            fields.sort_by(|left, right| left.0.cmp(&right.0));
+            let by_name = |left: &Entry<'_>, right: &Entry<'_>| plain_text(&left.0).cmp(&plain_text(&right.0));
+            entries.to_mut().sort_by(by_name);
         }
+
         let mut is_first = true;
         self.raw(b"{")?;
-        for (name, item) in fields {
+        for (key, item) in entries.iter() {
+            let name = plain_text(key).ok_or_else(|| key.mismatch("the name of a field", "a string"))?;
             self.comma(&mut is_first);
             self.field(&name, item, depth)?;
         }
@@ -221,6 +255,7 @@ impl Writer<'_> {
         self.budget.charge(self.out.len() - before)
     }
 
+    #[inline]
     fn raw(&mut self, bytes: &[u8]) -> Result<(), Error> {
         check_size(self.out.len() + bytes.len())?;
         self.out.extend_from_slice(bytes);
@@ -229,6 +264,7 @@ impl Writer<'_> {
 }
 
 /// The text of a value without quotes. `None` for null, bytes, lists and maps.
+#[inline]
 pub(crate) fn plain_text<'a>(value: &'a Value<'_>) -> Option<Cow<'a, str>> {
     Some(match value {
         Value::Text(text) => Cow::Borrowed(&**text),
@@ -246,21 +282,22 @@ pub(crate) fn plain_text<'a>(value: &'a Value<'_>) -> Option<Cow<'a, str>> {
 pub(crate) fn write_string(text: &str, out: &mut Vec<u8>) {
     let mut rest = text.as_bytes();
     out.push(b'"');
-    while let Some(at) = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..0x20)) {
-        out.extend_from_slice(&rest[..at]);
-        match rest[at] {
-            byte @ (b'"' | b'\\') => out.extend_from_slice(&[b'\\', byte]),
-            b'\n' => out.extend_from_slice(b"\\n"),
-            b'\r' => out.extend_from_slice(b"\\r"),
-            b'\t' => out.extend_from_slice(b"\\t"),
-            byte => out.extend_from_slice(format!("\\u{byte:04x}").as_bytes()),
+    loop {
+        let (plain, later) = rest.split_at(plain_bytes(rest));
+        out.extend_from_slice(plain);
+        match later.first() {
+            None => return out.push(b'"'),
+            Some(&byte @ (b'"' | b'\\')) => out.extend_from_slice(&[b'\\', byte]),
+            Some(b'\n') => out.extend_from_slice(b"\\n"),
+            Some(b'\r') => out.extend_from_slice(b"\\r"),
+            Some(b'\t') => out.extend_from_slice(b"\\t"),
+            Some(byte) => out.extend_from_slice(format!("\\u{byte:04x}").as_bytes()),
         }
-        rest = &rest[at + 1..];
+        rest = &later[1..];
     }
-    out.extend_from_slice(rest);
-    out.push(b'"');
 }
 
+#[inline]
 pub(crate) fn check_size(size_bytes: usize) -> Result<(), Error> {
     match size_bytes <= RESULT_BYTES_MAX {
         true => Ok(()),

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use crate::budget::Budget;
 use crate::compile::{Place, Scope, compile};
-use crate::encode::{Change, Edit, Style, Writer, check_size, json_of, plain_text};
+use crate::encode::{Change, Edit, Style, Writer, check_size, json_of, plain_text, size_hint};
 use crate::error::{CompileError, Error};
 use crate::evaluate::evaluate;
 use crate::node::{Node, Uses};
@@ -163,12 +163,17 @@ impl<'a> Computed<'a> {
 }
 
 impl Payload<'_> {
+    #[must_use]
+    pub fn is_object(&self) -> bool {
+        matches!(self.json(), Ok(Some(json)) if json.is_object())
+    }
+
     /// This JSON object with some fields set, or removed if they have no value. The others keep their order and their text, and
     /// new ones come last.
     pub fn edited(&self, edits: &[(&str, Option<Computed<'_>>)], budget: &Budget) -> Result<Vec<u8>, Error> {
         let added_bytes = edits
             .iter()
-            .map(|(name, item)| name.len() + cost_of(item.as_ref()))
+            .map(|(name, item)| name.len() + size_of_item(item.as_ref()))
             .sum();
         let edits = edits.iter().map(|(name, item)| Edit {
             name,
@@ -186,7 +191,7 @@ impl Payload<'_> {
             Edit::insert(&mut tree, path, change_to(item.as_ref()));
         }
 
-        let added_bytes = edits.iter().map(|(_, item)| cost_of(item.as_ref())).sum();
+        let added_bytes = edits.iter().map(|(_, item)| size_of_item(item.as_ref())).sum();
         self.with_edits(&tree, added_bytes, budget)
     }
 
@@ -207,6 +212,6 @@ fn change_to<'a>(item: Option<&'a Computed<'a>>) -> Change<'a> {
     item.map_or(Change::Remove, |item| Change::Set(&item.0))
 }
 
-fn cost_of(item: Option<&Computed<'_>>) -> usize {
-    item.map_or(0, |item| item.0.cost())
+fn size_of_item(item: Option<&Computed<'_>>) -> usize {
+    item.map_or(0, |item| size_hint(&item.0))
 }

@@ -100,7 +100,7 @@ static FUNCTIONS: &[Function] = &[
     function("indexOf", 2, 3, text::index_of),
     function("lastIndexOf", 2, 2, text::last_index_of),
     function("substring", 2, 3, text::substring),
-    function("split", 2, 3, text::split),
+    selecting("split", 2, 3, text::split),
     function("join", 1, 2, text::join),
     function("replace", 3, 4, text::replace),
     function("trim", 1, 1, |call| text::change(call, |text| text.trim().to_owned())),

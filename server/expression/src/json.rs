@@ -7,17 +7,22 @@
 
 use std::borrow::Cow;
 use std::cell::RefCell;
+use std::ops::Range;
 
 use crate::budget::Budget;
 use crate::error::Error;
 
 const TOKENS_MAX: usize = 1 << 21;
 /// A thread keeps so many buffers of up to so many tokens, so that ordinary records need no allocation.
-const SPARE_BUFFERS_MAX: usize = 8;
+const SPARE_BUFFERS_MAX: usize = 16;
 const SPARE_TOKENS_MAX: usize = 1 << 10;
 /// The first record of a file from Windows may begin with it.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 const NO_CONTAINER: u32 = u32::MAX;
+/// Looking for a repeated name among more fields would take longer than taking their object apart.
+const NORMAL_FIELDS_MAX: usize = 64;
+/// A number of this length is in range, unless it has an exponent.
+const NORMAL_NUMBER_BYTES_MAX: usize = 64;
 
 thread_local! {
     static SPARE_BUFFERS: RefCell<Vec<Vec<Token>>> = const { RefCell::new(Vec::new()) };
@@ -111,6 +116,19 @@ impl<'a> Json<'a> {
         &self.bytes[self.tokens[0].name_start as usize..self.tokens[0].name_end as usize]
     }
 
+    /// Where a field is in the [scanned bytes](Json::scanned), from its name to its value. `None` if there are spaces between these.
+    #[inline]
+    pub(crate) fn field_span(self) -> Option<Range<usize>> {
+        let token = &self.tokens[0];
+        (token.name_end + 1 == token.start).then_some(token.name_start as usize..token.end as usize)
+    }
+
+    #[inline]
+    pub(crate) fn scanned(self) -> &'a [u8] {
+        self.bytes
+    }
+
+    #[inline]
     pub(crate) fn name(self) -> Cow<'a, str> {
         unquoted(self.raw_name(), self.tokens[0].is_name_escaped)
     }
@@ -126,6 +144,7 @@ impl<'a> Json<'a> {
     }
 
     /// The content of a string.
+    #[inline]
     pub(crate) fn text(self) -> Cow<'a, str> {
         unquoted(self.raw(), self.tokens[0].is_escaped)
     }
@@ -159,6 +178,48 @@ impl<'a> Json<'a> {
         }
         budget.charge(cost)?;
         Ok(found)
+    }
+
+    /// True only if taking the value apart and writing it again gives the same bytes. It then has no spaces, escapes or repeated names,
+    /// and at most `levels` of arrays and objects.
+    #[inline]
+    pub(crate) fn is_normal(self, levels: usize) -> bool {
+        let raw = self.raw();
+        match raw[0] {
+            b'{' | b'[' => levels > 0 && self.has_normal_children(levels - 1),
+            b'"' => !self.tokens[0].is_escaped,
+            b't' | b'f' | b'n' => true,
+            _ => raw.len() <= NORMAL_NUMBER_BYTES_MAX && raw.iter().all(|byte| *byte <= b'9'),
+        }
+    }
+
+    fn has_normal_children(self, levels: usize) -> bool {
+        let is_object = self.is_object();
+        // The opening bracket, and each child with the comma or the bracket after it.
+        let mut size_bytes = 1;
+        // One bit for each name so far. Most names need no comparison, because their bit is not set.
+        let mut seen_names = 0_u64;
+
+        for (index, child) in self.children().enumerate() {
+            if !child.is_normal(levels) {
+                return false;
+            }
+            size_bytes += child.raw().len() + 1;
+            if !is_object {
+                continue;
+            }
+
+            let name = child.raw_name();
+            let bit = 1 << ((name.len() + 3 * usize::from(name[1]) + 7 * usize::from(name[name.len() - 2])) % 64);
+            let mut earlier = self.children().take(index);
+            let is_repeated = seen_names & bit != 0 && earlier.any(|other| other.raw_name() == name);
+            if is_repeated || child.tokens[0].is_name_escaped || index == NORMAL_FIELDS_MAX {
+                return false;
+            }
+            seen_names |= bit;
+            size_bytes += name.len() + 1;
+        }
+        self.raw().len() == size_bytes.max("{}".len())
     }
 }
 
@@ -243,31 +304,40 @@ fn after_space(bytes: &[u8], mut at: usize) -> usize {
 /// The position after the closing quote, and whether the string has escapes. `at` is after the opening quote.
 #[inline(always)]
 fn string_end(bytes: &[u8], mut at: usize) -> Option<(usize, bool)> {
-    const ONES: u64 = u64::MAX / 0xff;
-    // Sets the top bit of the first byte that is below the limit, and of no byte before it.
-    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
     let mut is_escaped = false;
     loop {
-        while let Some(chunk) = bytes.get(at..)?.first_chunk::<8>() {
-            let word = u64::from_le_bytes(*chunk);
-            let [quotes, backslashes] = [b'"', b'\\'].map(|byte| below(word ^ (ONES * u64::from(byte)), 1));
-            let special = quotes | backslashes | below(word, 0x20);
-            if special != 0 {
-                at += special.trailing_zeros() as usize / 8;
-                break;
-            }
-            at += 8;
-        }
+        at += plain_bytes(bytes.get(at..)?);
         match bytes.get(at..)? {
             [b'"', ..] => return Some((at + 1, is_escaped)),
             [b'\\', b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', ..] => (at, is_escaped) = (at + 2, true),
             [b'\\', b'u', rest @ ..] if rest.get(..4)?.iter().all(u8::is_ascii_hexdigit) => {
                 (at, is_escaped) = (at + 6, true);
             }
-            [] | [b'\\' | 0..0x20, ..] => return None,
-            _ => at += 1,
+            _ => return None,
         }
     }
+}
+
+/// The number of bytes before the first that a string must escape: a quote, a backslash or a control character.
+#[inline(always)]
+pub(crate) fn plain_bytes(bytes: &[u8]) -> usize {
+    const ONES: u64 = u64::MAX / 0xff;
+    // Sets the top bit of the first byte that is below the limit, and of no byte before it.
+    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
+
+    let mut rest = bytes;
+    while let Some((chunk, later)) = rest.split_first_chunk::<8>() {
+        let word = u64::from_le_bytes(*chunk);
+        let [quotes, backslashes] = [b'"', b'\\'].map(|byte| below(word ^ (ONES * u64::from(byte)), 1));
+        let special = quotes | backslashes | below(word, 0x20);
+        if special != 0 {
+            return bytes.len() - rest.len() + special.trailing_zeros() as usize / 8;
+        }
+        rest = later;
+    }
+
+    let plain = rest.iter().take_while(|byte| !matches!(byte, b'"' | b'\\' | 0..0x20));
+    bytes.len() - rest.len() + plain.count()
 }
 
 #[inline]
@@ -296,11 +366,17 @@ fn word_end(bytes: &[u8], at: usize) -> Option<usize> {
 }
 
 /// The content of a valid string. Half of a surrogate pair becomes U+FFFD.
+#[inline]
 fn unquoted(string: &[u8], is_escaped: bool) -> Cow<'_, str> {
-    let mut rest = std::str::from_utf8(&string[1..string.len() - 1]).unwrap_or_default();
-    if !is_escaped {
-        return Cow::Borrowed(rest);
+    let content = std::str::from_utf8(&string[1..string.len() - 1]).unwrap_or_default();
+    if is_escaped {
+        Cow::Owned(unescaped(content))
+    } else {
+        Cow::Borrowed(content)
     }
+}
+
+fn unescaped(mut rest: &str) -> String {
     let mut text = String::with_capacity(rest.len());
     while let Some(at) = rest.find('\\') {
         text.push_str(&rest[..at]);
@@ -316,7 +392,7 @@ fn unquoted(string: &[u8], is_escaped: bool) -> Cow<'_, str> {
         rest = &rest[length..];
     }
     text.push_str(rest);
-    Cow::Owned(text)
+    text
 }
 
 fn code_unit(escape: &str) -> Option<u32> {
@@ -337,10 +413,14 @@ fn escaped_byte(letter: u8) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::encode::{Style, json_of};
+    use crate::value::{NESTING_MAX, Value};
     use proptest::prelude::*;
     use serde_json::value::RawValue;
 
     const SAMPLE: &str = r#" {"a":[1,-0.5e+3,{},[ ],[[null]]], "long name\t\u00e9" : "a long text, é \"\\\/","b":{"c":true,"d":false}} "#;
+
+    const NORMAL_SAMPLE: &str = r#"{"a":[1,-0.50,{},[],[[null]]],"b":"a long text, é","c":{"a":true,"b":false},"e":0}"#;
 
     fn rebuilt(json: Json<'_>) -> serde_json::Value {
         match json.raw()[0] {
@@ -362,6 +442,41 @@ mod tests {
         if let Ok(expected) = serde_json::from_slice::<serde_json::Value>(bytes) {
             assert_eq!(rebuilt(root.unwrap()), expected, "{shown}");
         }
+
+        if let Some(root) = root.filter(|root| root.is_normal(NESTING_MAX)) {
+            let budget = Budget::default();
+            let apart = Value::of_json(root).unwrap().detached(&budget, 0).unwrap();
+            assert_eq!(
+                json_of(&apart, Style::Original, &budget).unwrap(),
+                root.raw(),
+                "{shown}"
+            );
+        }
+    }
+
+    fn is_normal(text: &str) -> bool {
+        check(text.as_bytes());
+        let index = Index::of(text.as_bytes());
+        index.root(text.as_bytes()).unwrap().unwrap().is_normal(NESTING_MAX)
+    }
+
+    #[test]
+    fn only_json_that_would_be_written_the_same_is_normal() {
+        let nested = |levels| "[".repeat(levels) + &"]".repeat(levels);
+        for text in [
+            NORMAL_SAMPLE,
+            "{}",
+            "[]",
+            r#"{"":1,"ab":2,"aXb":3}"#,
+            &nested(NESTING_MAX),
+        ] {
+            assert!(is_normal(text), "{text}");
+        }
+
+        let others = r#"{ }|[1, 2]|[1 ]|{"a" :1}|{"a":1,"b":2,"a":3}|[{"a":1,"a":1}]|["\/"]|{"\u0061":1}|[1e99999]"#;
+        for text in others.split('|').chain([&*nested(NESTING_MAX + 1)]) {
+            assert!(!is_normal(text), "{text}");
+        }
     }
 
     #[test]
@@ -377,6 +492,24 @@ mod tests {
         for end in 0..SAMPLE.len() {
             check(&SAMPLE.as_bytes()[..end]);
         }
+    }
+
+    #[test]
+    fn a_repeated_name_keeps_its_first_place_and_its_last_value_in_a_large_object() {
+        let object = |fields: &[(usize, usize)]| {
+            let fields = fields.iter().map(|(name, value)| format!(r#""f{name}":{value}"#));
+            format!("{{{}}}", Vec::from_iter(fields).join(","))
+        };
+        let mut fields = Vec::from_iter((0..40).map(|name| (name, 0)));
+        let text = object(&[&fields[..], &[(3, 1), (16, 1), (39, 1), (16, 2)]].concat());
+        assert!(!is_normal(&text));
+
+        let (index, budget) = (Index::of(text.as_bytes()), Budget::default());
+        let root = Value::Json(index.root(text.as_bytes()).unwrap().unwrap());
+        for (name, value) in [(3, 1), (16, 2), (39, 1)] {
+            fields[name].1 = value;
+        }
+        assert_eq!(json_of(&root, Style::Key, &budget).unwrap(), object(&fields).as_bytes());
     }
 
     #[test]
@@ -397,6 +530,16 @@ mod tests {
             for (at, byte) in changes {
                 bytes[at] = byte;
             }
+            check(&bytes);
+        }
+
+        #[test]
+        fn a_changed_byte_leaves_json_normal_only_if_it_is_written_the_same(
+            at in 0..NORMAL_SAMPLE.len(),
+            byte in prop::sample::select(b"abce\\ 0".to_vec()),
+        ) {
+            let mut bytes = NORMAL_SAMPLE.as_bytes().to_vec();
+            bytes[at] = byte;
             check(&bytes);
         }
     }

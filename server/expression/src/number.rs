@@ -14,6 +14,8 @@ pub(crate) const ORDER_MAX: i32 = 400;
 const EXPONENT_MAX: i32 = 9_999;
 /// A float holds all whole numbers with so many digits.
 const FLOAT_DIGITS: i32 = 15;
+/// So does an integer of 64 bits with so many.
+const SHORT_DIGITS_MAX: usize = 18;
 
 /// The powers of ten.
 pub(crate) static POWERS: [i128; DIGITS_MAX + 1] = {
@@ -91,6 +93,10 @@ impl Number {
     /// Reads JSON's numbers, and also `+1`, `007` and `.5`.
     #[inline]
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
+        short_integer(text).map(Number::int).or_else(|| Number::parse_any(text))
+    }
+
+    fn parse_any(text: &[u8]) -> Option<Self> {
         let (is_negative, text) = match text {
             [b'-', rest @ ..] => (true, rest),
             [b'+', rest @ ..] => (false, rest),
@@ -132,7 +138,7 @@ impl Number {
     /// The shortest JSON. Equal numbers have the same text.
     pub(crate) fn text(self) -> String {
         match self.exponent {
-            0 => self.digits.to_string(),
+            0 => i64::try_from(self.digits).map_or_else(|_| self.digits.to_string(), |short| short.to_string()),
             exponent => decimal_text(self.digits < 0, &self.digits.unsigned_abs().to_string(), exponent),
         }
     }
@@ -147,10 +153,10 @@ impl Number {
     }
 
     pub(crate) fn digit_count(self) -> i32 {
-        self.digits
-            .unsigned_abs()
-            .checked_ilog10()
-            .map_or(0, |log| log as i32 + 1)
+        let size = self.digits.unsigned_abs();
+        // The processor has no instruction that divides 128 bits.
+        let log = u64::try_from(size).map_or_else(|_| size.checked_ilog10(), u64::checked_ilog10);
+        log.map_or(0, |log| log as i32 + 1)
     }
 
     /// The number times a power of ten.
@@ -348,6 +354,18 @@ impl Number {
         let digits = |number: Number| scaled(number.digits, number.exponent - exponent);
         Some((digits(self)?, digits(other)?, exponent))
     }
+}
+
+/// Reads the most common numbers without arithmetic of 128 bits: those that have only digits, and too few to overflow.
+#[inline]
+fn short_integer(text: &[u8]) -> Option<i64> {
+    if !(1..=SHORT_DIGITS_MAX).contains(&text.len()) {
+        return None;
+    }
+    text.iter().try_fold(0_i64, |number, byte| {
+        let digit = byte.wrapping_sub(b'0');
+        (digit <= 9).then(|| number.wrapping_mul(10).wrapping_add(digit.into()))
+    })
 }
 
 /// Whether a decimal can have these digits.

@@ -14,7 +14,7 @@ use crate::number::{Kind, Number};
 use crate::time_text;
 
 /// How deep an operation goes into lists and maps. JSON that is only passed on can be deeper.
-const NESTING_MAX: usize = 64;
+pub(crate) const NESTING_MAX: usize = 64;
 /// Searching so many fields for a name is quicker than an index of them.
 const SEARCHED_FIELDS_MAX: usize = 16;
 
@@ -40,7 +40,7 @@ pub(crate) enum Value<'a> {
     Json(Json<'a>),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Collection<T> {
     pub items: Vec<T>,
     /// The cost of all that is inside. A shared item counts each time, as it would when it is written.
@@ -337,6 +337,7 @@ pub(crate) fn last_of_each<'a>(
     Ok(entries)
 }
 
+#[inline]
 pub(crate) fn deeper(depth: usize) -> Result<usize, Error> {
     match depth < NESTING_MAX {
         true => Ok(depth + 1),

@@ -17,7 +17,7 @@ use crate::number::Number;
 use crate::record::{Payload, Record};
 use crate::time;
 use crate::time_text::sort_key;
-use crate::value::Value;
+use crate::value::{NESTING_MAX, Value};
 
 const NUMBER: u8 = b'n';
 const TEXT: u8 = b's';
@@ -88,24 +88,43 @@ pub(super) fn after_position(bytes: &[u8]) -> &[u8] {
     bytes.get(POSITION_BYTES..).unwrap_or_default()
 }
 
-pub(super) fn read(bytes: &[u8], budget: &Budget) -> Result<Value<'static>, Error> {
-    let (&kind, content) = bytes.split_first().ok_or_else(damaged)?;
-    let nanos = <[u8; 16]>::try_from(content).map(|it| i128::from_be_bytes(it) ^ i128::MIN);
-    match (kind, nanos) {
-        (TEXT, _) => std::str::from_utf8(content).map(Value::text).map_err(|_| damaged()),
-        (BYTES, _) => Ok(Value::Bytes(Cow::Owned(content.to_vec()))),
-        (TIMESTAMP, Ok(nanos)) => time::timestamp(nanos),
-        (DURATION, Ok(nanos)) => time::duration(nanos),
-        (NUMBER | JSON, _) => {
-            let payload = Payload::new(Some(content));
-            let value = Value::of_json(payload.json()?.ok_or_else(damaged)?)?;
-            value.detached(budget, 0)
+/// A stored value that is being read.
+pub(super) struct Kept<'a> {
+    kind: Option<u8>,
+    content: Payload<'a>,
+}
+
+impl<'a> Kept<'a> {
+    pub(super) fn new(bytes: &'a [u8]) -> Self {
+        Kept {
+            kind: bytes.first().copied(),
+            content: Payload::new(bytes.get(1..)),
         }
-        (MIXED, _) => Err(Error::new(
-            "the window has values of different types, such as numbers and strings, which have no order; convert them \
-             with double() or string(), which rejects only the records that do not fit",
-        )),
-        _ => Err(damaged()),
+    }
+
+    pub(super) fn size_bytes(&self) -> usize {
+        self.content.bytes().map_or(0, <[u8]>::len)
+    }
+
+    /// A result has no spaces, and one spelling for each text. An array or an object that is like that already is not taken apart.
+    pub(super) fn value(&self, budget: &Budget) -> Result<Value<'_>, Error> {
+        let (kind, content) = self.kind.zip(self.content.bytes()).ok_or_else(damaged)?;
+        let nanos = <[u8; 16]>::try_from(content).map(|bytes| i128::from_be_bytes(bytes) ^ i128::MIN);
+        match (kind, nanos) {
+            (TEXT, _) => Ok(Value::Text(std::str::from_utf8(content).map_err(|_| damaged())?.into())),
+            (BYTES, _) => Ok(Value::Bytes(Cow::Borrowed(content))),
+            (TIMESTAMP, Ok(nanos)) => time::timestamp(nanos),
+            (DURATION, Ok(nanos)) => time::duration(nanos),
+            (NUMBER | JSON, _) => match Value::of_json(self.content.json()?.ok_or_else(damaged)?)? {
+                Value::Json(json) if !json.is_normal(NESTING_MAX) => Value::Json(json).detached(budget, 0),
+                value => Ok(value),
+            },
+            (MIXED, _) => Err(Error::new(
+                "the window has values of different types, such as numbers and strings, which have no order; convert them \
+                 with double() or string(), which rejects only the records that do not fit",
+            )),
+            _ => Err(damaged()),
+        }
     }
 }
 

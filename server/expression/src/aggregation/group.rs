@@ -366,7 +366,7 @@ fn rank(at: usize, part: Part, bytes: &[u8]) -> Result<Vec<u8>, Error> {
             key.push(*bytes.first().ok_or_else(damaged)?);
             let start = key.len();
             let budget = Budget::default();
-            key.extend(order::of(&extreme::read(bytes, &budget)?, &budget)?);
+            key.extend(order::of(&extreme::Kept::new(bytes).value(&budget)?, &budget)?);
             tie_breaker(bytes, &mut key);
             start
         }

@@ -15,6 +15,8 @@ use crate::value::{Value, deeper};
 
 /// An order becomes a part of a key in the state of a table.
 const ORDER_BYTES_MAX: usize = 4_096;
+/// Enough for a list of three numbers.
+const USUAL_ORDER_BYTES: usize = 64;
 /// Above the magnitude of every exponent that is read or calculated.
 const MAGNITUDE_BIAS: i32 = 1 << 15;
 
@@ -29,7 +31,7 @@ const NUMBER: u8 = 7;
 const LIST: u8 = 8;
 
 pub(super) fn of(value: &Value<'_>, budget: &Budget) -> Result<Vec<u8>, Error> {
-    let mut order = Vec::new();
+    let mut order = Vec::with_capacity(USUAL_ORDER_BYTES);
     write(value, budget, 0, &mut order)?;
 
     if order.len() > ORDER_BYTES_MAX {
@@ -95,8 +97,8 @@ fn write_number(number: Number, out: &mut Vec<u8>) {
     let start = out.len();
     let magnitude = (number.order() + MAGNITUDE_BIAS).clamp(0, u16::MAX.into()) as u16;
     out.extend_from_slice(&magnitude.to_be_bytes());
-    let digits = number.digits.unsigned_abs().to_string();
-    out.extend_from_slice(digits.trim_end_matches('0').as_bytes());
+    let digits = Number::decimal(number.digits, 0).text();
+    out.extend_from_slice(digits.trim_start_matches('-').trim_end_matches('0').as_bytes());
     out.push(0);
 
     if number.digits < 0 {

@@ -210,7 +210,7 @@ pub(super) fn replace_bucket(own: &mut Vec<u8>, old: &[u8], new: &[u8]) -> Optio
 }
 
 /// The least value that at least `share` of all values do not exceed. The bounds are the exact least and greatest value.
-pub(super) fn percentile(bytes: &[u8], share: Number, bounds: [Value<'static>; 2]) -> Result<Value<'static>, Error> {
+pub(super) fn percentile<'a>(bytes: &[u8], share: Number, bounds: [Value<'a>; 2]) -> Result<Value<'a>, Error> {
     let total = entries(bytes).fold(0, |sum: u64, entry| sum.saturating_add(entry & COUNT_MAX));
     let rank = share.shifted(0).calculate(Arithmetic::Multiply, Number::uint(total))?;
     let rank = rank

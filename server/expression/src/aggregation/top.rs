@@ -6,8 +6,10 @@
 //! The entries ascend by these three, so a tie goes to the earlier record and then to the lower item. Entries that are still
 //! equal cannot be told apart, which makes merging commute.
 
+use super::extreme::Kept;
 use super::{damaged, extreme, order, varint};
 use crate::budget::Budget;
+use crate::encode::size_hint;
 use crate::error::Error;
 use crate::record::Record;
 use crate::value::Value;
@@ -67,7 +69,7 @@ pub(super) fn start(
 ) -> Result<(), Error> {
     let mut order = order::of(order, budget)?;
     order::invert(&mut order);
-    let mut item_bytes = Vec::new();
+    let mut item_bytes = Vec::with_capacity(size_hint(item));
     extreme::write(item, budget, &mut item_bytes)?;
 
     varint::write_bytes(&order, out);
@@ -110,11 +112,11 @@ pub(super) fn merge(own: &mut Vec<u8>, other: &[u8], size: Size, merged: &mut Ve
     Some(())
 }
 
-pub(super) fn items(mut list: &[u8], budget: &Budget) -> Result<Value<'static>, Error> {
+pub(super) fn items(mut list: &[u8]) -> Result<Vec<Kept<'_>>, Error> {
     let mut items = Vec::new();
     while !list.is_empty() {
         let entry = Entry::read(&mut list).ok_or_else(damaged)?;
-        items.push(extreme::read(entry.item, budget)?);
+        items.push(Kept::new(entry.item));
     }
-    Ok(Value::list(items))
+    Ok(items)
 }

@@ -8,7 +8,13 @@ pub(super) fn write(mut number: u128, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
+#[inline]
 pub(super) fn read(bytes: &mut &[u8]) -> Option<u128> {
+    if let [byte @ 0..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Some((*byte).into());
+    }
+
     let (mut number, mut shift) = (0_u128, 0_u32);
     loop {
         let (&byte, rest) = bytes.split_first()?;

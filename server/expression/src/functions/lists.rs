@@ -107,7 +107,7 @@ pub(super) fn with<'a>(call: &Call<'_>, arguments: &[Value<'a>]) -> Selected<'a>
         let entries = arguments[at].entries(call.budget)?;
         entries.ok_or_else(|| call.mismatch(at, "an object"))
     };
-    let mut entries = object(0)?.items.clone();
+    let mut entries = Arc::unwrap_or_clone(object(0)?).items;
     let own_count = entries.len();
 
     for (name, item) in &object(1)?.items {

@@ -1,5 +1,7 @@
 //! Functions of texts and regular expressions. Positions count characters, from 0.
 
+use std::borrow::Cow;
+
 use regex::{Captures, Regex};
 
 use super::{Call, Outcome};
@@ -9,6 +11,7 @@ use crate::value::Value;
 
 /// Finding groups takes much longer for each byte than finding a match.
 const CAPTURE_COST: usize = 8;
+const USUAL_PARTS: usize = 8;
 
 pub(super) fn check(call: &Call<'_>, holds: fn(&str, &str) -> bool) -> Outcome {
     Ok(Value::Bool(holds(call.text(0)?, call.text(1)?)))
@@ -42,8 +45,20 @@ pub(super) fn substring(call: &Call<'_>) -> Outcome {
     ))
 }
 
-pub(super) fn split(call: &Call<'_>) -> Outcome {
-    let (mut rest, separator, limit) = (call.text(0)?, call.text(1)?, call.limit(2)?);
+/// The parts of a text from the record borrow from it.
+pub(super) fn split<'a>(call: &Call<'_>, arguments: &[Value<'a>]) -> Result<Value<'a>, Error> {
+    match &arguments[0] {
+        Value::Text(Cow::Borrowed(text)) => parts(call, text),
+        _ => parts(call, call.text(0)?)?.detached(call.budget, 0),
+    }
+}
+
+fn parts<'a>(call: &Call<'_>, mut rest: &'a str) -> Result<Value<'a>, Error> {
+    let (separator, limit) = (call.text(1)?, call.limit(2)?);
+    if let &[byte] = separator.as_bytes() {
+        // The search for a text takes longer to prepare than a short one takes to run.
+        return list(call, rest.splitn(limit, |letter| letter == char::from(byte)));
+    }
     if !separator.is_empty() {
         return list(call, rest.splitn(limit, separator));
     }
@@ -94,7 +109,7 @@ pub(super) fn extract_all(call: &Call<'_>) -> Outcome {
         call.budget.charge(ITERATION_COST)?;
         parts.extend(extracted(&groups));
     }
-    list(call, parts.into_iter())
+    list(call, parts.into_iter())?.detached(call.budget, 0)
 }
 
 /// In the replacement, `\0` is the match, `\1` to `\9` are its groups, and `\\` is a backslash.
@@ -141,11 +156,11 @@ fn extracted<'a>(groups: &Captures<'a>) -> Option<&'a str> {
     groups.get(groups.len() - 1).map(|it| it.as_str())
 }
 
-fn list<'a>(call: &Call<'_>, parts: impl Iterator<Item = &'a str>) -> Outcome {
-    let mut items = Vec::new();
+fn list<'a>(call: &Call<'_>, parts: impl Iterator<Item = &'a str>) -> Result<Value<'a>, Error> {
+    let mut items = Vec::with_capacity(USUAL_PARTS);
     for part in parts {
         call.budget.charge(VALUE_COST)?;
-        items.push(Value::text(part));
+        items.push(Value::Text(Cow::Borrowed(part)));
     }
     Ok(Value::list(items))
 }

@@ -110,6 +110,13 @@ impl Entries {
         Ok(self.get_bytes(key)?.map(Stored::decode).transpose()?)
     }
 
+    pub(super) fn contains(&self, key: &[u8]) -> Result<bool, StoreError> {
+        match self.change(key) {
+            Some(change) => Ok(change.value.is_some()),
+            None => Ok(*key >= *self.complete_below && self.store.get(key)?.is_some()),
+        }
+    }
+
     fn get_bytes(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match self.change(key) {
             Some(change) => Ok(change.value.map(Bytes::copy_from_slice)),
@@ -216,7 +223,7 @@ impl Entries {
     }
 
     pub(super) fn has_timer(&self, clock: Clock, due: i64, entry: &[u8]) -> Result<bool, StoreError> {
-        Ok(self.get_bytes(&timer_key(clock, due, entry))?.is_some())
+        self.contains(&timer_key(clock, due, entry))
     }
 
     pub(super) fn cancel_timer(&mut self, clock: Clock, due: i64, entry: &[u8]) {
@@ -596,6 +603,7 @@ mod tests {
                 prop_assert_eq!(&found[..], &range[..range.len().min(3)]);
                 prop_assert_eq!(entries.last(&[ENTRY, key / 2], &[ENTRY, to]).unwrap(), range.last().cloned());
                 prop_assert_eq!(entries.get(&[ENTRY, key]).unwrap(), model.get(&key).cloned());
+                prop_assert_eq!(entries.contains(&[ENTRY, key]).unwrap(), model.contains_key(&key));
             }
             entries.commit(&mut changelog);
             let mut store = MemoryStore::new();

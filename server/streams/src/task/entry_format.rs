@@ -83,6 +83,12 @@ impl Key {
         self
     }
 
+    /// No part can follow these bytes, so they need no escapes.
+    pub(super) fn ending_with(mut self, bytes: &[u8]) -> Self {
+        self.0.extend_from_slice(bytes);
+        self
+    }
+
     /// The lowest key above all that begin with this one, which ends with its table or a byte string.
     pub(super) fn end(mut self) -> Self {
         *self.0.last_mut().expect("a key has a table") += 1;

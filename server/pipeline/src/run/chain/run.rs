@@ -326,7 +326,8 @@ impl<'a> Run<'a> {
     }
 
     fn emit(&mut self, output: u32, record: &Record<'_>) {
-        let mut headers = Vec::with_capacity(record.headers.len());
+        // An exact capacity would leave no room for the envelope of a repartition topic.
+        let mut headers = Vec::new();
         for (name, value) in record.headers {
             let name = lossy(name).into_owned().into();
             let value = value.map(|value| self.share(value));

@@ -35,6 +35,8 @@ use crate::run::step::with_field;
 const OWED_STORE: &str = "owed";
 /// One call copies about so many bytes of stored rows and their partners.
 const ANSWER_BYTES_MAX: usize = 2 << 20;
+/// Room for the parts of a stored left row before its value.
+const USUAL_PARTS_BYTES: usize = 128;
 
 pub(in crate::run) struct Partners {
     label: Label,
@@ -184,8 +186,10 @@ impl Call<'_> {
         };
 
         // A partner that comes later could not be added to this row either.
+        let value = Payload::new(row.value());
+        let is_unfit = row.value().is_some() && !value.is_object();
         let stored = left.write();
-        let flaw = left.value.as_deref().and_then(|value| self.joined(value, None).err());
+        let flaw = is_unfit.then(|| self.joined(&value, None).err()).flatten();
         let flaw = flaw.or_else(|| too_large(&stored));
         left.value = left.value.filter(|_| flaw.is_none());
 
@@ -202,14 +206,14 @@ impl Call<'_> {
             }
         }
 
-        self.answer(left, right.as_ref(), change.kind, Some(row.index() as u32))?;
+        self.answer(left, &value, right.as_ref(), change.kind, Some(row.index() as u32))?;
         Ok(flaw)
     }
 
     fn take_right(&mut self, key: &[u8], value: Option<Bytes>, time: Timestamp) -> Result<Option<String>, Failure> {
         let flaw = value
             .as_deref()
-            .and_then(|value| too_large(value).or_else(|| self.joined(b"{}", Some(value)).err()));
+            .and_then(|value| too_large(value).or_else(|| self.joined(&Payload::new(Some(b"{}")), Some(value)).err()));
         let right = value.filter(|_| flaw.is_none()).map(|value| Right { time, value });
         match &right {
             Some(right) => self.state.put(RIGHT_STORE, key, &right.write(), None)?,
@@ -254,7 +258,8 @@ impl Call<'_> {
             self.bytes_left = self.bytes_left.saturating_sub(partner_bytes + stored.len());
 
             let left = Left::read(stored).ok_or(Failure::Damaged)?;
-            self.answer(left, right, ChangeKind::Stays, None)?;
+            let value = left.value.clone();
+            self.answer(left, &Payload::new(value.as_deref()), right, ChangeKind::Stays, None)?;
             next = Some(entry);
         }
 
@@ -264,10 +269,11 @@ impl Call<'_> {
         Ok(has_more)
     }
 
-    /// Every change gets an answer, because the next stage must learn of its version.
+    /// Every change gets an answer, because the next stage must learn of its version. `value` is that of the left row, unless it is deleted.
     fn answer(
         &mut self,
         left: Left,
+        value: &Payload<'_>,
         right: Option<&Right>,
         kind: ChangeKind,
         origin: Option<u32>,
@@ -276,9 +282,8 @@ impl Call<'_> {
             self.has_found_partner.set(true);
         }
 
-        let has_result = right.is_some() || self.join.kind == JoinKind::Left;
-        let value = left.value.as_deref().filter(|_| has_result);
-        let joined = value.map(|value| self.joined(value, right.map(|right| &right.value[..])));
+        let has_result = left.value.is_some() && (right.is_some() || self.join.kind == JoinKind::Left);
+        let joined = has_result.then(|| self.joined(value, right.map(|right| &right.value[..])));
 
         let mut headers = left.headers;
         let version = left.version;
@@ -294,8 +299,8 @@ impl Call<'_> {
         Ok(())
     }
 
-    fn joined(&self, left: &[u8], right: Option<&[u8]>) -> Result<Vec<u8>, String> {
-        let joined = with_field(&Payload::new(Some(left)), &self.join.field, right, &Budget::default());
+    fn joined(&self, left: &Payload<'_>, right: Option<&[u8]>) -> Result<Vec<u8>, String> {
+        let joined = with_field(left, &self.join.field, right, &Budget::default());
         joined.map_err(|error| error.to_string())
     }
 
@@ -334,7 +339,7 @@ impl Left {
     }
 
     fn write(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(USUAL_PARTS_BYTES + self.value.as_ref().map_or(0, Bytes::len));
         bytes.put_i64(self.version);
         bytes.put_i64(self.time.millis());
         parts::put(self.key.as_deref(), &mut bytes);

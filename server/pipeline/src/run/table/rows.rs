@@ -170,7 +170,8 @@ impl Known {
     }
 
     fn write(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
+        let place_bytes = self.sent.iter().flatten().map(Bytes::len).sum::<usize>();
+        let mut bytes = Vec::with_capacity(size_of::<(i64, u64, u8)>() + place_bytes);
         bytes.put_i64(self.version);
         bytes.put_u64(self.open_moves);
 

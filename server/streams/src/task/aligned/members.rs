@@ -63,9 +63,8 @@ pub(super) struct CallSets<'a> {
 
 impl CallSets<'_> {
     fn add(&mut self, pane: &Pane<'_>, set: u32, member: Member) -> Result<bool, Setback> {
-        let prefix = window_key(set, pane.window.start).bytes(pane.key);
-        let key = [&prefix[..], &member[..]].concat();
-        if self.added.keys.contains(&key) || self.entries.get(&key)?.is_some() {
+        let key = window_key(set, pane.window.start).bytes(pane.key).ending_with(&member);
+        if self.entries.contains(&key)? || !self.added.keys.insert(key.to_vec()) {
             return Ok(false);
         }
 
@@ -76,7 +75,7 @@ impl CallSets<'_> {
                 self.bytes_max
             )));
         }
-        Ok(self.added.keys.insert(key))
+        Ok(true)
     }
 }
 

@@ -61,6 +61,7 @@ impl Core {
             .outlet
             .as_ref()
             .map(|outlet| outlet.sealer(self.wall_clock, joined_at));
+        outcome.results.reserve(results.len());
         for (origin, mut result) in results {
             let (mut size, limit) = (result_size_bytes(&result, options), options.limits.result_bytes);
             if size > limit {
@@ -169,6 +170,9 @@ fn run_after(
 
 fn batch_of(results: &[ResultRow], options: &TaskOptions) -> Result<Batch, Setback> {
     let mut builder = BatchBuilder::new(0, options.partition, Offset::ZERO);
+    let sizes = results.iter().map(|result| result_size_bytes(result, options));
+    builder.reserve(results.len(), sizes.sum());
+
     for (offset, result) in (0..).zip(results) {
         let headers = result
             .headers
