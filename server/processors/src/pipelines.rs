@@ -110,12 +110,14 @@ impl Plugins {
             found.as_ref().map(|it| it.offset)
         };
         let mut counter = Counter::new(&self.client, &self.context);
-        for stage in statuses.iter_mut().flat_map(|it| &mut it.stages) {
-            let partitions = self.input_partitions(&stage.processor);
-            if !partitions.is_empty() && outdated.iter().all(|it| it.name != stage.processor.deployed.name) {
-                stage.ends = partitions.iter().map(end_of).collect();
-                stage.unread_records = count_unread(&mut counter, stage).await;
+        for status in &mut statuses {
+            for stage in &mut status.stages {
+                let partitions = self.input_partitions(&stage.processor);
+                if !partitions.is_empty() && outdated.iter().all(|it| it.name != stage.processor.deployed.name) {
+                    stage.ends = partitions.iter().map(end_of).collect();
+                }
             }
+            count_unread(&mut counter, &mut status.stages).await;
         }
         statuses
     }
@@ -160,11 +162,20 @@ impl Plugins {
     }
 }
 
-/// A backlog that is too large to count is not read at all. Otherwise each poll of the status would slow its pipeline down.
-async fn count_unread(counter: &mut Counter<'_>, stage: &StageStatus) -> Option<UnreadCount> {
-    if stage.lag()?.records > counter.offsets_left {
-        return None;
+/// Nothing is read of a pipeline whose backlog is too large to count. Otherwise each poll of the status would slow that pipeline down.
+async fn count_unread(counter: &mut Counter<'_>, stages: &mut [StageStatus]) {
+    let lags = stages.iter().filter_map(|stage| Some(stage.lag()?.records));
+    if lags.fold(0, i64::saturating_add) > counter.offsets_left {
+        return;
     }
+
+    for stage in stages {
+        stage.unread_records = unread_of(counter, stage).await;
+    }
+}
+
+async fn unread_of(counter: &mut Counter<'_>, stage: &StageStatus) -> Option<UnreadCount> {
+    stage.lag()?;
     let counts: fn(&Record) -> bool = match stage.stage()?.is_repartitioned() {
         true => |it| !streams::task::is_progress(it),
         false => |_| true,
