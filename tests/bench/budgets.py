@@ -1,5 +1,5 @@
 #!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
-"""Fails if a produce request or a windowed count takes more instructions than its budget. Needs valgrind.
+"""Fails if a produce request, a windowed count or a pipeline takes more instructions than its budget. Needs valgrind.
 
 The budgets are for the binary of `.ci/build` on x86-64. Only the functions in COUNTED and their callees count, and the client waits
 for each result. The counts therefore depend neither on timers nor on the speed of the machine.
@@ -12,15 +12,29 @@ import subprocess
 import sys
 import tempfile
 
-from tests.bench import cost
+from tests.bench import cost, pipeline_budgets
 from tests.harness import server as harness
 from tests.harness import wire
 
-# Instructions per request, and per record for the count. A change that lowers a count lowers its budget too.
-BUDGETS = {"produce, 1 record": 33_000, "produce, 150 records": 57_000, "windowed count": 9_500}
+# Instructions per produce request, and otherwise per record. A change that lowers a count lowers its budget too.
+BUDGETS = {
+    "produce, 1 record": 33_000,
+    "produce, 150 records": 57_000,
+    "windowed count": 9_500,
+    "pipeline, reshape": 1,
+    "pipeline, aggregate": 1,
+    "pipeline, best rows": 1,
+    "pipeline, join": 1,
+}
 # Far fewer instructions mean that the budget is outdated, or that a function in COUNTED has another name.
 SHARE_MIN = 0.75
-COUNTED = ("network::connection::Connection<N>::run::{{closure}}", "streams::task::Task::on_inputs")
+COUNTED = (
+    "network::connection::Connection<N>::run::{{closure}}",
+    "streams::task::Task::on_inputs",
+    "streams::task::stage::running::*::on_stage_rows",
+    "streams::task::Task::on_idle",
+    "streams::task::Task::resume",
+)
 ROUNDS, REQUESTS = 3, 100
 # Under valgrind, a larger call would come close to the plugin's time limit.
 KEYS, WINDOWS, WINDOW_MS = 200, 3, 60_000
@@ -48,6 +62,11 @@ def count(node, connection):
     return least(node, work) / WINDOWS / KEYS
 
 
+def pipeline(node: cost.Node, connection: wire.Connection, case: pipeline_budgets.Case) -> float:
+    with pipeline_budgets.running(node, connection, case) as work:
+        return float(least(node, work)) / pipeline_budgets.RECORDS
+
+
 def prepare(node):
     harness.wait_for(lambda: "Kafka clients: " in node.log_file.read_text(), "the node is ready", 120)
     for topic in ("plain", "events", "counts"):
@@ -73,7 +92,9 @@ def measured():
         prepare(node.start())
         subprocess.run(["callgrind_control", "--instr=on", str(node.process_id())], check=True, capture_output=True)
         connection = stack.enter_context(contextlib.closing(wire.Connection(node.port)))
-        return produce(node, connection, 1), produce(node, connection, 150), count(node, connection)
+        pipeline_budgets.prepare(node, connection)
+        of_requests = [produce(node, connection, 1), produce(node, connection, 150), count(node, connection)]
+        return of_requests + [pipeline(node, connection, case) for case in pipeline_budgets.CASES]
 
 
 def main():
