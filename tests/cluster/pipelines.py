@@ -118,6 +118,22 @@ def repartition_topic_is_trimmed_and_goes_with_its_pipeline(cluster, _admin):
     pipelines.expect([], results)
 
 
+REVENUE_STAGES = """
+stage revenue.source
+  reads orders
+  runs step 1 (filter)
+  runs step 2 (key)
+  sends partial results to revenue.per-minute.repartition, for the fields orders, revenue
+
+stage revenue.per-minute
+  reads revenue.per-minute.repartition
+  runs step 3 (aggregate)
+  runs step 4 (lookup)
+  runs step 5 (map)
+  writes to revenue-by-country
+"""
+
+
 @scenario
 def partial_results_cross_the_repartition_topic_through_an_edit_and_a_kill(cluster, _admin):
     pipelines = on_nodes(cluster, 1)
@@ -125,6 +141,9 @@ def partial_results_cross_the_repartition_topic_through_an_edit_and_a_kill(clust
     pipelines.apply(REVENUE_TOPICS)
     pipelines.writer.write([Record("countries", 0, "DE", {"name": COUNTRIES["DE"]})])
     pipelines.writer.write([order(number % 6, 0) for number in range(3000)])
+    with_late_topic = pipelines.command("plan", pipelines.save(REVENUE_PIPELINE), "--stages")
+    contains(with_late_topic, "sends whole records to revenue.per-minute.repartition, because `late_topic` needs them")
+    contains(pipelines.command("plan", pipelines.save(file), "--stages"), REVENUE_STAGES)
     pipelines.apply(file)
     pipelines.wait("revenue", "has read the orders", lambda status: status["steps"][0]["received"] == 3000)
 
@@ -134,6 +153,12 @@ def partial_results_cross_the_repartition_topic_through_an_edit_and_a_kill(clust
     version = pipelines.status("revenue")["version"]
     pipelines.apply(file)
     equal(version, pipelines.status("revenue")["version"], "the version after the same file")
+    contains(pipelines.command("plan", pipelines.save(file), "--stages"), REVENUE_STAGES)
+
+    pipelines.command("pipeline", "pause", "revenue")
+    tasks = [task for stage in ("source", "per-minute") for task in pipelines.api("GET", f"processors/revenue.{stage}/status")["tasks"]]
+    equal({"paused"}, {task["state"] for task in tasks}, "the tasks right after the pause")
+    pipelines.command("pipeline", "resume", "revenue")
 
     edited = file.replace("orders: count()", "highest: max(value.order.total)").replace("minute: window.start", "highest: value.highest")
     pipelines.apply(edited)

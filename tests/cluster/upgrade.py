@@ -235,6 +235,20 @@ def expect_outdated(node, requests, culprits):
             contains(text, words)
 
 
+COUNTS = {
+    "from": "plain",
+    "steps": [
+        {"key": "value.user"},
+        {"aggregate": {"window": {"type": "tumbling", "size": "1m"}, "emit": "final", "fields": {"records": "count()"}}},
+    ],
+    "to": "counts",
+}
+
+
+def sent_by_source(plan):
+    return plan["stages"][0]["sends"]
+
+
 def upgrade(node):
     node.stop()
     del node.command
@@ -248,6 +262,7 @@ def plugin_features_wait_for_the_last_broker(cluster, _admin):
     wait_until_healthy(cluster)
     requests = new_plugin_features(first)
     expect_outdated(first, requests, "brokers 2, 3 run")
+    equal("whole_records", sent_by_source(first.api("PUT", "pipelines/counts", COUNTS)), "beside the release")
 
     upgrade(second)
     wait_until_healthy(cluster)
@@ -257,6 +272,8 @@ def plugin_features_wait_for_the_last_broker(cluster, _admin):
     del last.command
     last.start().wait_caught_up()
     wait_until_healthy(cluster)
+    equal("whole_records", sent_by_source(first.api("PUT", "pipelines/counts", COUNTS)), "after the upgrade")
+    equal("partial_results", sent_by_source(first.api("POST", "pipelines/counts/replay")), "after a replay")
     last.stop()
     for _, *request in requests:
         first.api(*request)

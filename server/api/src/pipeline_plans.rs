@@ -108,7 +108,45 @@ pub struct PipelinePlan {
     /// Why state is lost.
     pub loses_state: Vec<String>,
     pub create_topics: Vec<PlannedTopic>,
+    /// The processors that run the pipeline afterwards, upstream first.
+    #[serde(default)]
+    #[schema(required)]
+    pub stages: Vec<PlannedStage>,
     pub warnings: Vec<String>,
+}
+
+/// A processor that runs some steps of a pipeline.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct PlannedStage {
+    pub name: String,
+    pub input: String,
+    /// Empty if it only passes records on, or tracks the rows of a table.
+    pub steps: Vec<PlannedStep>,
+    pub output: String,
+    #[schema(value_type = StageOutput, inline)]
+    pub sends: Extensible<StageOutput>,
+    /// The fields of the aggregate that the partial results are for.
+    pub fields: Vec<String>,
+    /// Why an aggregate gets whole records. Null in all other cases.
+    #[schema(required)]
+    pub reason: Option<String>,
+}
+
+/// A step of the file.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct PlannedStep {
+    /// Its position in `steps`, from 0.
+    pub index: u16,
+    /// Such as `filter`.
+    pub kind: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum StageOutput {
+    Results,
+    WholeRecords,
+    PartialResults,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -135,7 +135,7 @@ pub struct Writer {
     /// Set if several writers have the same side. See [`Writer::sides`].
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub side: Option<u8>,
-    /// Whether its stage has [`Stage::combining`].
+    /// Whether it sends partial results, or has sent some. They may still be on their way after an edit has ended [`Stage::combining`].
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub combines: bool,
 }

@@ -215,7 +215,7 @@ pub(crate) async fn delete(
 
 /// Pause a pipeline
 ///
-/// State and positions are kept.
+/// State and positions are kept. The response comes once the tasks have stopped.
 #[utoipa::path(
     post,
     path = "/api/v1/pipelines/{name}/pause",

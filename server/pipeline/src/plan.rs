@@ -6,6 +6,7 @@
 mod combining;
 mod layout;
 mod outline;
+mod stages;
 #[cfg(test)]
 mod tests;
 
@@ -18,9 +19,10 @@ use deployment::{Deployment, ProcessorName};
 use streams::TaskOptions;
 use streams::changelog::Progress;
 
-pub use self::combining::{combine, combines};
+pub use self::combining::{Obstacle, combine, combines};
 pub use self::layout::keep_layouts;
 use self::outline::{Outline, State, Stateless, is_same_config};
+pub use self::stages::{Sent, StagePlan, describe};
 use crate::duration::shown;
 use crate::file::error::brief;
 use crate::file::quoting::characters;

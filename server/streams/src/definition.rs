@@ -268,7 +268,7 @@ impl fmt::Display for Definition {
     }
 }
 
-fn aggregation(window: &WindowSpec, emit: EmitSpec) -> Result<Definition, FieldError> {
+pub(crate) fn aggregation(window: &WindowSpec, emit: EmitSpec) -> Result<Definition, FieldError> {
     let emit = match emit {
         EmitSpec::Update => Emit::Update,
         EmitSpec::Final => Emit::Final,

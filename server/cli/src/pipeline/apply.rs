@@ -24,8 +24,9 @@ use crate::options::{ClusterArgs, OutputArgs};
 use crate::output::{ignore_closed_pipe, joined, print_json, tell};
 
 const PLAN_EXAMPLES: &str = "\
-Example:
-  millstream plan revenue.yaml";
+Examples:
+  millstream plan revenue.yaml
+  millstream plan revenue.yaml --stages";
 
 const APPLY_EXAMPLES: &str = "\
 Examples:
@@ -38,6 +39,9 @@ Examples:
 pub struct PlanArgs {
     #[command(flatten)]
     file: FileArgs,
+    /// Also show the stages of each pipeline, and what they send through their repartition topics.
+    #[arg(long)]
+    stages: bool,
 }
 
 /// Create or update the topics, schemas, sources, pipelines and sinks of a file.
@@ -68,14 +72,18 @@ struct FileArgs {
     output: OutputArgs,
 }
 
-pub(crate) async fn plan(cluster: &ClusterArgs, PlanArgs { file }: PlanArgs) -> anyhow::Result<()> {
+pub(crate) async fn plan(cluster: &ClusterArgs, PlanArgs { file, stages }: PlanArgs) -> anyhow::Result<()> {
     let source = Source::read(&file.path)?;
     let plan = Plan::ask(&file.api.client(cluster).await?, &source, file.owner.as_deref()).await?;
     if file.output.is_json() {
-        print_json(&plan.json)
-    } else {
-        show::plan(&plan)
+        return print_json(&plan.json);
     }
+
+    show::plan(&plan)?;
+    if stages {
+        show::stages(&plan)?;
+    }
+    Ok(())
 }
 
 pub(crate) async fn apply(cluster: &ClusterArgs, ApplyArgs { file, replay }: ApplyArgs) -> anyhow::Result<()> {

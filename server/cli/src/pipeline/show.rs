@@ -1,6 +1,6 @@
 //! Formats plans, pipelines and their status.
 
-use api::pipeline_plans::{DeclaredTopic, PipelineAction, PipelinePlan, PlannedTopic};
+use api::pipeline_plans::{DeclaredTopic, PipelineAction, PipelinePlan, PlannedStage, PlannedTopic, StageOutput};
 use api::pipeline_status::{PipelineStatus, PipelineStep, PipelineSummary, StepDelayed, StepWaiting};
 use api::sinks::SinkPlan;
 use api::sources::SourcePlan;
@@ -21,6 +21,13 @@ pub(super) fn plan(plan: &Plan) -> anyhow::Result<()> {
         ));
     }
     warnings(&plan.file.warnings);
+    Ok(())
+}
+
+pub(super) fn stages(plan: &Plan) -> anyhow::Result<()> {
+    for stage in plan.file.pipelines.iter().flat_map(|pipeline| &pipeline.stages) {
+        print_line(&format!("\n{}", stage_lines(stage).join("\n")))?;
+    }
     Ok(())
 }
 
@@ -86,6 +93,27 @@ fn pipeline_lines(pipeline: &PipelinePlan) -> Vec<String> {
         let partitions = counted(topic.partitions, "partition");
         lines.push(format!("  {verb} {kind} {} with {partitions}", topic.name));
     }
+    lines
+}
+
+fn stage_lines(stage: &PlannedStage) -> Vec<String> {
+    let mut lines = vec![format!("stage {}", stage.name), format!("  reads {}", stage.input)];
+    let steps = stage.steps.iter();
+    lines.extend(steps.map(|step| format!("  runs step {} ({})", u32::from(step.index) + 1, step.kind)));
+
+    let mut sent = match stage.sends.known() {
+        Some(StageOutput::WholeRecords) => format!("sends whole records to {}", stage.output),
+        Some(StageOutput::PartialResults) => {
+            format!(
+                "sends partial results to {}, for the fields {}",
+                stage.output,
+                stage.fields.join(", ")
+            )
+        }
+        Some(StageOutput::Results) | None => format!("writes to {}", stage.output),
+    };
+    sent.extend(stage.reason.as_ref().map(|reason| format!(", because {reason}")));
+    lines.push(format!("  {}", printable(&sent)));
     lines
 }
 

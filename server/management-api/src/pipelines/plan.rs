@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::pipeline_plans::{
     DeclaredTopic, FilePlan, InvalidPipeline, NewModule, NewSchema, PipelineAction, PipelinePlan, PlanFile,
-    PlannedTopic,
+    PlannedStage, PlannedStep, PlannedTopic, StageOutput,
 };
 use axum::Json;
 use axum::extract::State;
@@ -13,6 +13,7 @@ use gateway::bodies::JsonBody;
 use gateway::fields::parsed;
 use gateway::problem::Problem;
 use gateway::routes::parameters::Caller;
+use pipeline::plan::{Sent, StagePlan};
 use plugin::{Descriptor, Digest, ModuleInfo, Parameter, World};
 use processors::{PipelineFile, Plan, PlanAction};
 use schemas::store::Candidate;
@@ -35,7 +36,30 @@ pub(super) fn show_plan(plan: Plan) -> PipelinePlan {
         needs_replay: plan.needs_replay,
         changes: plan.changes,
         loses_state: plan.loses_state,
+        stages: plan.stages.into_iter().map(show_stage).collect(),
         warnings: plan.warnings,
+    }
+}
+
+fn show_stage(stage: StagePlan) -> PlannedStage {
+    let steps = stage.steps.into_iter().map(|(index, kind)| PlannedStep {
+        index,
+        kind: kind.to_owned(),
+    });
+    let (sends, fields, obstacle) = match stage.sends {
+        Sent::Results => (StageOutput::Results, Vec::new(), None),
+        Sent::WholeRecords(obstacle) => (StageOutput::WholeRecords, Vec::new(), obstacle),
+        Sent::PartialResults(fields) => (StageOutput::PartialResults, fields, None),
+    };
+
+    PlannedStage {
+        name: stage.name.to_string(),
+        input: stage.input.to_string(),
+        steps: steps.collect(),
+        output: stage.output.to_string(),
+        sends: sends.into(),
+        fields,
+        reason: obstacle.map(|obstacle| obstacle.to_string()),
     }
 }
 

@@ -3,10 +3,10 @@
 //! A partial result no longer has its records, so the aggregate must never need them: not for an update, not for the late topic, and not
 //! for a dead letter. The writer sends each record as it is that would fail or be late.
 
-use deployment::operation::{EmitSpec, WindowSpec};
-use deployment::stage::{Combining, Source, Stage, StateAction};
+use deployment::operation::WindowSpec;
+use deployment::stage::{Combining, Source, Stage, StateAction, StateStep};
 use deployment::{Deployment, ProcessorName};
-use streams::{Definition, Limits};
+use streams::{Definition, Emit, Limits};
 
 use crate::run::aggregator_of;
 
@@ -16,6 +16,27 @@ const PARTIAL_BYTES_MAX: usize = 32 << 10;
 /// With less, most records would be sent as they are, after the work of combining them.
 const PARTIAL_BYTES_MIN: usize = 256;
 
+/// Why an aggregate gets whole records. Its text completes "because".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    #[error("the aggregate is a module")]
+    Module,
+    #[error("the aggregate has sessions or sliding windows")]
+    UnalignedWindows,
+    #[error("the aggregate gives an update for each record; `emit: interval` would avoid that")]
+    Updates,
+    #[error("`late_topic` needs them")]
+    LateTopic,
+    #[error("the aggregate has `first`, `last`, or `top` with ties")]
+    Function,
+    #[error("the state of the aggregate can become very large")]
+    LargeState,
+    #[error(
+        "only a pipeline that is created or replayed begins to send partial results, and only if no node runs release 0.3.0"
+    )]
+    BeganWithout,
+}
+
 /// Lets the writers of each aggregate combine their records, where that changes no result. The aggregates must have their
 /// [layouts](super::keep_layouts).
 ///
@@ -23,7 +44,7 @@ const PARTIAL_BYTES_MIN: usize = 256;
 pub fn combine(current: &[(ProcessorName, Deployment)], wanted: &mut [(ProcessorName, Deployment)]) {
     for index in 0..wanted.len() {
         let (name, reader) = &mut wanted[index];
-        let combining = combining_for(reader);
+        let combining = combining_for(reader).and_then(Result::ok);
         let has_partials = current
             .iter()
             .any(|(known, stage)| known == name && takes_partials(stage));
@@ -65,30 +86,54 @@ fn takes_partials(deployment: &Deployment) -> bool {
         .is_some_and(|stage| stage.source.has_partials())
 }
 
-fn combining_for(reader: &Deployment) -> Option<Combining> {
-    let state = reader.stage.as_ref()?.state.as_ref()?;
-    let StateAction::Aggregate(fields) = &state.action else {
-        return None;
-    };
-    let Ok(Definition::Aligned(aligned)) = Definition::of(&reader.operation) else {
-        return None;
-    };
-    let window = reader.operation.window.clone()?;
+/// Why the writers of this stage send it whole records. `None` unless it is an aggregate.
+pub(super) fn obstacle(reader: &Deployment) -> Option<Obstacle> {
+    Some(combining_for(reader)?.err().unwrap_or(Obstacle::BeganWithout))
+}
 
+/// `None` unless the stage is an aggregate behind a repartition topic.
+fn combining_for(reader: &Deployment) -> Option<Result<Combining, Obstacle>> {
+    let stage = reader.stage.as_ref().filter(|stage| stage.is_repartitioned())?;
+    let state = stage.state.as_ref()?;
+    let window = reader.operation.window.as_ref();
+
+    match (&state.action, window) {
+        (StateAction::Aggregate(fields), Some(window)) => Some(combining_of(reader, state, fields, window)),
+        (StateAction::Module, Some(_)) => Some(Err(Obstacle::Module)),
+        _ => None,
+    }
+}
+
+fn combining_of(
+    reader: &Deployment,
+    state: &StateStep,
+    fields: &[(String, String)],
+    window: &WindowSpec,
+) -> Result<Combining, Obstacle> {
+    let Ok(Definition::Aligned(aligned)) = Definition::of(&reader.operation) else {
+        return Err(Obstacle::UnalignedWindows);
+    };
     // After a silence, only the aggregate can tell that a record is late.
-    let keeps_late_records = reader.late_topic.is_some() && window != WindowSpec::Global {};
-    if keeps_late_records || reader.operation.emit == Some(EmitSpec::Update) {
-        return None;
+    if reader.late_topic.is_some() && *window != (WindowSpec::Global {}) {
+        return Err(Obstacle::LateTopic);
     }
 
-    let capacity = aggregator_of(state.index, fields, state.layout.as_ref())
-        .ok()?
-        .capacity()?;
-    let value_bytes = (STATE_BYTES_MAX / aligned.windows.per_row_max()).checked_sub(capacity.sketch_bytes)?;
+    let aggregator = aggregator_of(state.index, fields, state.layout.as_ref()).ok();
+    let capacity = aggregator.and_then(|aggregator| aggregator.capacity());
+    let capacity = capacity.ok_or(Obstacle::Function)?;
+    let value_bytes = (STATE_BYTES_MAX / aligned.windows.per_row_max()).saturating_sub(capacity.sketch_bytes);
     let bytes_max = PARTIAL_BYTES_MAX.min(value_bytes / capacity.values.max(1));
-    (bytes_max >= PARTIAL_BYTES_MIN).then(|| Combining {
-        window,
-        fields: fields.clone(),
+    if bytes_max < PARTIAL_BYTES_MIN {
+        return Err(Obstacle::LargeState);
+    }
+    // This comes last, because its remedy helps only if nothing else is in the way.
+    if aligned.emit == Emit::Update {
+        return Err(Obstacle::Updates);
+    }
+
+    Ok(Combining {
+        window: window.clone(),
+        fields: fields.to_vec(),
         layout: state.layout.clone(),
         bytes_max,
     })

@@ -75,8 +75,8 @@ pub(super) fn compare_fields(old: &StateStep, before: &Fields, after: &Fields) -
             ));
         } else if !is_kept(latest) {
             edit.changes.push(format!(
-                "field {name} of step {step} is added, and counts from the first record after this edit; in windows that are \
-                 open now, it lacks the earlier records"
+                "field {name} of step {step} is added, and counts from the first record after this edit; it lacks the records that \
+                 the pipeline has already read, also in windows that have no result yet"
             ));
         } else if is_new_field && edit_of(latest) > Some(0) {
             edit.changes.push(format!(

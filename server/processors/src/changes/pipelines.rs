@@ -36,6 +36,7 @@ use client::CallContext;
 use deployment::pipeline::{DeployedPipeline, Intent, PipelineName, StoredPipeline};
 use deployment::records::From;
 use deployment::report::ReportKey;
+use deployment::running::TaskPhase;
 use deployment::{Deployment, ProcessorName};
 use model::TopicName;
 use model::causes::describe;
@@ -165,7 +166,38 @@ impl Plugins {
         .await
     }
 
+    /// A pause returns once the tasks have finished their steps, and committed.
     pub async fn set_pipeline_paused(&self, name: &PipelineName, paused: bool) -> Result<(), Error> {
+        self.store_pause(name, paused).await?;
+
+        let until = Instant::now() + REPLACEMENT_WAIT_MAX;
+        while paused && let Some(task) = self.task_before_pause(name) {
+            if Instant::now() >= until {
+                return Err(still_runs(
+                    &task,
+                    "the pause is stored; repeat the request to wait again",
+                ));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// A task that still runs, although its stage is paused.
+    fn task_before_pause(&self, name: &PipelineName) -> Option<ReportKey> {
+        let stages = self.pipeline(name)?.stages;
+        stages.iter().filter(|stage| stage.deployment.paused).find_map(|stage| {
+            let mut tasks = self.deployments.tasks(stage).into_iter();
+            let task = tasks.find(|task| task.phase == TaskPhase::Running)?;
+            Some(ReportKey {
+                name: stage.name.clone(),
+                partition: task.partition,
+                broker: task.broker,
+            })
+        })
+    }
+
+    async fn store_pause(&self, name: &PipelineName, paused: bool) -> Result<(), Error> {
         let mut writer = Writer::begin(self).await?;
         let current = self.find_pipeline(name)?;
         check_finished(&current)?;

@@ -15,7 +15,7 @@ use super::properties::{Move, any_limits, any_move};
 use super::{record, text, topic};
 use crate::compile::compile;
 use crate::file::Pipeline;
-use crate::plan::{Edit, combine, combines, compare, keep_layouts};
+use crate::plan::{Edit, Obstacle, Sent, StagePlan, combine, combines, compare, describe, keep_layouts};
 use crate::trial::{Environment, TopicRecord, TrialSettings};
 
 type Stages = Vec<(ProcessorName, Deployment)>;
@@ -203,6 +203,10 @@ fn combined(text: &str, earlier: &Stages) -> Stages {
     stages
 }
 
+fn described(stages: &Stages) -> Vec<StagePlan> {
+    describe(&Vec::from_iter(stages.iter().map(|(name, stage)| (name, stage))))
+}
+
 fn start(stages: &Stages, limits: Limits) -> PipelineTrial<'static> {
     let partitions = stages.iter().map(|(_, stage)| (stage.input.clone(), PARTITIONS as u32));
     let settings = TrialSettings {
@@ -336,24 +340,92 @@ fn few_records_cross_the_repartition_topic() {
 }
 
 #[test]
+fn a_partial_result_tells_how_far_its_records_were_out_of_order() {
+    let text = counting("window: { type: tumbling, size: 1m }, emit: final", "n: count()");
+    for stages in [compiled(&text), combined(&text, &Vec::new())] {
+        let mut trial = start(&stages, Limits::default());
+        for at in [10_000, 20_000, 13_000, 21_000] {
+            for partition in 0..PARTITIONS {
+                push(&mut trial, partition, Some(&json!({"at": at, "user": "ada"})));
+            }
+        }
+        trial.finish().unwrap();
+
+        let readers = trial.tasks().filter(|(name, _)| name.as_str() == "p.aggregate");
+        assert_eq!(readers.map(|(_, task)| task.tally().behind_ms).max(), Some(7_000));
+    }
+}
+
+#[test]
+fn each_step_of_the_file_is_described_in_one_stage() {
+    let text = "from: in\nto: out\nsteps:\n- table: {}\n- join: { topic: other, on: value.id, as: other }\n- filter: value.n > 1";
+    let stages = described(&compiled(text));
+
+    let shown = stages
+        .iter()
+        .map(|stage| (stage.name.as_str(), stage.steps.clone(), stage.sends.clone()));
+    let whole = Sent::WholeRecords(None);
+    let expected = [
+        ("p.source", vec![(0, "table")], whole.clone()),
+        ("p.table", vec![], whole.clone()),
+        ("p.join.right", vec![], whole.clone()),
+        ("p.join", vec![(1, "join"), (2, "filter")], whole),
+        ("p.join.rows", vec![], Sent::Results),
+    ];
+    assert_eq!(Vec::from_iter(shown), expected);
+}
+
+#[test]
 fn an_aggregate_that_may_need_its_records_gets_them() {
     let minutes = "window: { type: tumbling, size: 1m }, emit: final";
-    for text in [
-        counting("window: { type: global }", "n: count()"),
-        counting("window: { type: session, gap: 1s }, emit: final", "n: count()"),
-        counting("window: { type: sliding, size: 1s }, emit: final", "n: count()"),
-        counting(
-            "window: { type: hopping, size: 1m, advance: 1s }, emit: final",
-            "n: 'percentile(value.n, 0.5)'",
+    let overlapping = "window: { type: hopping, size: 1m, advance: 1s }, emit: final";
+    let sessions = "window: { type: session, gap: 1s }, emit: final";
+    let sliding = "window: { type: sliding, size: 1s }, emit: final";
+    for (text, obstacle) in [
+        (counting("window: { type: global }", "n: count()"), Obstacle::Updates),
+        (counting(sessions, "n: count()"), Obstacle::UnalignedWindows),
+        (counting(sliding, "n: count()"), Obstacle::UnalignedWindows),
+        (
+            counting(overlapping, "n: 'percentile(value.n, 0.5)'"),
+            Obstacle::LargeState,
         ),
-        counting(minutes, "n: last(value.n)"),
-        counting(minutes, r#"n: 'top(1, value.n, value, "ties")'"#),
-        counting(minutes, "n: 'top(5000, value.n, value)'"),
-        counting(minutes, "n: count()") + "\nlate_topic: late",
+        (counting(minutes, "n: last(value.n)"), Obstacle::Function),
+        (
+            counting("window: { type: global }", "n: last(value.n)"),
+            Obstacle::Function,
+        ),
+        (
+            counting(minutes, r#"n: 'top(1, value.n, value, "ties")'"#),
+            Obstacle::Function,
+        ),
+        (
+            counting(minutes, "n: 'top(5000, value.n, value)'"),
+            Obstacle::LargeState,
+        ),
+        (
+            counting(minutes, "n: count()") + "\nlate_topic: late",
+            Obstacle::LateTopic,
+        ),
     ] {
-        assert!(!combines(&combined(&text, &Vec::new())), "{text}");
+        let stages = combined(&text, &Vec::new());
+        assert!(!combines(&stages), "{text}");
+        assert_eq!(
+            described(&stages)[0].sends,
+            Sent::WholeRecords(Some(obstacle)),
+            "{text}"
+        );
     }
-    assert!(combines(&combined(&counting(minutes, "n: count()"), &Vec::new())));
+
+    let text = counting(minutes, "user: key, n: count()");
+    let sent_by_source = |stages: Stages| described(&stages).remove(0).sends;
+    assert_eq!(
+        sent_by_source(combined(&text, &Vec::new())),
+        Sent::PartialResults(vec!["n".to_owned()])
+    );
+    assert_eq!(
+        sent_by_source(compiled(&text)),
+        Sent::WholeRecords(Some(Obstacle::BeganWithout))
+    );
 
     // The writer would have another offset than the aggregate.
     assert!(Pipeline::parse("p", counting(minutes, "n: max(offset)").as_bytes()).is_err());

@@ -16,7 +16,7 @@ use deployment::{Deployment, ProcessorName};
 use model::TopicName;
 use pipeline::compile::Compiled;
 use pipeline::file::fields::FieldUse;
-use pipeline::plan::{Edit, combine, combines, compare, keep_layouts};
+use pipeline::plan::{Edit, StagePlan, combine, combines, compare, describe, keep_layouts};
 use plugin::ModuleInfo;
 
 use super::candidate::{Candidate, module_info};
@@ -47,6 +47,8 @@ pub struct Plan {
     pub loses_state: Vec<String>,
     pub create_topics: Vec<NewTopic>,
     pub internal_topics: Vec<TopicName>,
+    /// All stages afterwards, upstream first.
+    pub stages: Vec<StagePlan>,
     pub warnings: Vec<String>,
 }
 
@@ -139,6 +141,7 @@ impl<'a> Planner<'a> {
         if starts_over && plugins.placement.layout().outdated_nodes().is_empty() {
             combine(&[], &mut change.stages);
         }
+        change.plan.stages = change.stages_afterwards(&candidate, current.as_ref());
         if change.plan.action == PlanAction::Replay {
             check_deletion_enabled(plugins).await?;
             change.earlier_rows = current
@@ -382,6 +385,7 @@ impl Change {
                 loses_state: Vec::new(),
                 create_topics: Vec::new(),
                 internal_topics: candidate.record.topics.clone(),
+                stages: Vec::new(),
                 warnings: candidate.warnings.clone(),
             },
             record: candidate.record.clone(),
@@ -525,6 +529,16 @@ impl Change {
         } else {
             self.plan.changes = vec!["only the text changes, and no task restarts".to_owned()];
         }
+    }
+
+    fn stages_afterwards(&self, candidate: &Candidate, current: Option<&DeployedPipeline>) -> Vec<StagePlan> {
+        let changed = self.stages.iter().map(|(name, stage)| (name, stage));
+        let running = current.iter().flat_map(|current| &current.stages);
+        let latest = changed.chain(running.map(|stage| (&stage.name, &*stage.deployment)));
+
+        let names = candidate.compiled.stages.iter().map(|(name, _)| name);
+        let stages = names.filter_map(|name| latest.clone().find(|(other, _)| *other == name));
+        describe(&Vec::from_iter(stages))
     }
 
     /// A lookup that moves to a later stage counts too, because the stages in between keep their state.

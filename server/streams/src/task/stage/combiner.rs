@@ -13,7 +13,7 @@
 use std::num::NonZeroU32;
 
 use bytes::{Bytes, BytesMut};
-use deployment::operation::{EmitSpec, Operation};
+use deployment::operation::EmitSpec;
 use deployment::stage::Combining;
 use hashbrown::HashTable;
 use model::{Offset, PartitionIndex, Timestamp};
@@ -22,7 +22,7 @@ use plugin::{Accumulated, Batch, BatchBuilder, Pane, Window, WindowAggregator};
 use siphasher::sip::SipHasher13;
 
 use super::envelope::{Content, Envelope, PARTIAL_BYTES, PARTIAL_RECORDS_MAX, Partial};
-use crate::definition::{Aligned, Definition};
+use crate::definition::{Aligned, Definition, aggregation};
 use crate::task::{ResultRow, TaskOptions};
 use crate::watermark::Watermark;
 
@@ -93,13 +93,7 @@ impl Combiner {
         aggregator: Box<dyn WindowAggregator>,
         options: &TaskOptions,
     ) -> Option<Self> {
-        let operation = Operation {
-            window: Some(combining.window.clone()),
-            emit: Some(EmitSpec::Interval),
-            emit_interval_ms: Some(1),
-            ..Operation::default()
-        };
-        let Ok(Definition::Aligned(rules)) = Definition::of(&operation) else {
+        let Ok(Definition::Aligned(rules)) = aggregation(&combining.window, EmitSpec::Final) else {
             return None;
         };
 
