@@ -112,6 +112,9 @@ def _overrides(node, kind, name, source):
 def _topic(node, name):
     topic = node.get(f"topics/{name}")
     configs = _overrides(node, "topic", name, ConfigSource.DYNAMIC_TOPIC_CONFIG)
+    if name.endswith("-changelog"):
+        # A node limits the segments of an earlier release's changelog soon after it starts.
+        configs = {key: value for key, value in configs.items() if key not in ("segment.bytes", "segment.ms", "max.compaction.lag.ms")}
     return {"id": topic["id"], "partitions": len(topic["partitions"]), "configs": configs}
 
 

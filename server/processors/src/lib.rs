@@ -12,6 +12,7 @@
 
 pub mod binding_trials;
 mod changelog_replicas;
+mod changelog_segments;
 mod changes;
 mod check;
 pub mod coders;

@@ -13,7 +13,6 @@ use plugin::Host;
 use registry::{Registry, Remote};
 use tokio::task::JoinSet;
 
-use crate::changelog_replicas;
 use crate::changes::store_new_topic_ids;
 use crate::connections::Connections;
 use crate::deployments::Deployments;
@@ -23,6 +22,7 @@ use crate::plugins::Plugins;
 use crate::reporter::Reporter;
 use crate::reports::Reports;
 use crate::tasks::{Stores, StoresSettings, Supervisor, TaskBoard, TaskParts, launch};
+use crate::{changelog_replicas, changelog_segments};
 
 /// How long tasks may take to finish their step when the node stops.
 const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -100,6 +100,12 @@ impl Runtime {
             reports: reports.clone(),
         };
         followers.spawn(reporter.run());
+        followers.spawn(changelog_segments::limit(
+            placement.clone(),
+            client.clone(),
+            context.clone(),
+            deployments.clone(),
+        ));
         let growing = changelog_replicas::grow(placement.clone(), client.clone(), context.clone(), deployments.clone());
         // Beside a worker, Kafka's operator decides about the replicas, and the schemas belong to that cluster's registry.
         if !placement.is_worker() {

@@ -18,6 +18,7 @@ use streams::changelog::ChangelogKey;
 use tokio::time::{Instant, sleep};
 
 use super::Writer;
+use crate::changelog_segments;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
 use crate::topic_limits::{self, ADDED_HEADER_BYTES};
@@ -248,7 +249,9 @@ pub(super) fn repartition_configs(largest_input: i32) -> BTreeMap<String, String
 }
 
 pub(super) fn changelog_configs() -> BTreeMap<String, String> {
-    compacted(CHANGELOG_MESSAGE_BYTES_MAX)
+    let mut configs = compacted(CHANGELOG_MESSAGE_BYTES_MAX);
+    configs.extend(changelog_segments::LIMITS.map(|(key, limit)| (key.to_owned(), limit.to_string())));
+    configs
 }
 
 /// Finds the input that `field` names, and checks it.
