@@ -2,7 +2,7 @@
 //!
 //! - What is deployed: [`records`], [`operation`], [`pipeline`], [`sink`], [`source`], [`stage`] and [`table`]. These are stored,
 //!   so a change needs a migration.
-//! - Where it runs: [`placement`] and [`assignment`].
+//! - Where it runs: [`placement`] and [`assignment`]. What a stage can leave out: [`shortcuts`].
 //! - How it is doing: [`running`], [`tally`] and [`report`], from which [`faults`] and [`pipeline_status`] are derived.
 //!
 //! The crate runs nothing. `streams` and `processors` do that.
@@ -21,6 +21,7 @@ pub mod records;
 pub mod repeats;
 pub mod report;
 pub mod running;
+pub mod shortcuts;
 pub mod sink;
 pub mod source;
 pub mod stage;

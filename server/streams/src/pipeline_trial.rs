@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use deployment::closing::ClosingRequest;
+use deployment::shortcuts::Shortcuts;
 use deployment::stage::{Source, StageSteps, StepCounts};
 use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
@@ -48,6 +49,8 @@ pub struct TrialSettings {
     pub limits: Limits,
     /// The stages that have other limits.
     pub stage_limits: BTreeMap<ProcessorName, Limits>,
+    /// Whether tasks take their [`Shortcuts`], as on a node. The order of updates then depends on pace.
+    pub takes_shortcuts: bool,
 }
 
 /// What readers of committed records have got.
@@ -359,7 +362,13 @@ impl<'a> PipelineTrial<'a> {
             let value = Some(value);
             restoration.apply(ChangelogRecord { key, value }).map_err(failure)?;
         }
-        restoration.finish_with(plugin, steps).map_err(failure)
+        let mut task = restoration.finish_with(plugin, steps).map_err(failure)?;
+
+        if self.settings.takes_shortcuts {
+            let deployed = Vec::from_iter(self.stages.iter().map(|(_, other)| other));
+            task.set_shortcuts(Shortcuts::of(deployment, &deployed));
+        }
+        Ok(task)
     }
 
     fn input_of(&self, index: usize) -> TopicName {

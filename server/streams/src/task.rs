@@ -349,7 +349,13 @@ impl Task {
     /// Whether the positions, stream time and counters are those of the last commit.
     #[must_use]
     pub fn is_committed(&self) -> bool {
-        !self.core().uncommitted.is_changed
+        self.core().is_committed()
+    }
+
+    /// Whether a crash would take back more than the progress of the writers of a repartition topic.
+    #[must_use]
+    pub fn has_uncommitted_work(&self) -> bool {
+        self.core().uncommitted.is_changed
     }
 
     /// Changes the size of the cache. The next call asks for a checkpoint if the state in memory no longer fits.

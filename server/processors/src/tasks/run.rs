@@ -289,11 +289,13 @@ impl Job {
         }
     }
 
-    async fn work(&mut self, task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
+    async fn work(&mut self, mut task: Task, back_off: &mut BackOff) -> Result<std::convert::Infallible, Halt> {
         self.outputs.refused = 0;
         if self.entry.ends()[0].is_none() {
             refresh_ends(&self.parts, std::slice::from_ref(&self.entry)).await;
         }
+        self.stage.generation = None;
+        self.follow_stages(&mut task);
         self.entry.show(&task, self.outputs.refused);
         let mut task = self.wait_while_paused(task).await?;
         self.upstream = UpstreamWatch::default();
@@ -321,6 +323,7 @@ impl Job {
                 continue;
             }
             task = self.act_on_closing(task, &mut size).await?;
+            self.follow_stages(&mut task);
             let held = self
                 .is_ahead(&task)
                 .then_some(HOLD_INTERVAL)
@@ -372,6 +375,7 @@ impl Job {
         let read = read?;
         // A processor that was deployed meanwhile may have written these rows.
         self.follow_upstream(&mut task);
+        self.follow_stages(&mut task);
         // They may also have come after a request to close the windows.
         task = self.act_on_closing(task, size).await?;
         self.inputs.epochs = inputs.epochs();
@@ -470,7 +474,7 @@ impl Job {
         query: Query,
         size: &mut StepSize,
     ) -> Result<Task, Halt> {
-        if self.deployment.is_exactly_once() && !task.is_committed() {
+        if self.deployment.is_exactly_once() && task.has_uncommitted_work() {
             task = self.advance(task, Call::Commit, size).await?;
         }
         self.answer(task, query).await
@@ -478,7 +482,7 @@ impl Job {
 
     /// Commits before a pause or a stop, so that no result is repeated afterwards.
     async fn flush(&mut self, task: Task, size: &mut StepSize) -> Result<Task, Halt> {
-        let has_changes = !task.is_committed();
+        let has_changes = task.has_uncommitted_work();
         self.append_wait_max = (!has_changes && self.check_commands().is_err()).then_some(LAST_COMMIT_WAIT_MAX);
         let flushed = self.advance(task, Call::Flush, size).await;
         if let (Err(Halt::Again(reason)), Err(stop)) = (&flushed, self.check_commands()) {
@@ -501,8 +505,11 @@ impl Job {
             self.warn_of_partial_results(&task);
             (task, next) = self.execute(task, effects).await?;
             self.cache_memory.set(task.cached_bytes());
-            // The status never runs ahead of the changelog, so a crash does not move it back.
             if task.is_committed() {
+                self.stage.committed = task.position();
+            }
+            // The status shows no work that the changelog lacks, so a crash does not take any back.
+            if !task.has_uncommitted_work() {
                 self.entry.show(&task, self.outputs.refused);
             }
             match next {

@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use deployment::Deployment;
 use deployment::pipeline::{DeployedPipeline, PipelineName};
 use deployment::running::{DeploymentError, TaskStatus};
+use deployment::shortcuts::Shortcuts;
 use deployment::stage::{LookupTable, Order, RowFormat, Source, StageSteps, Writer};
+use deployment::{Deployment, ProcessorName};
 use model::causes::describe;
 use model::{Monotonic, Offset, Timestamp, TopicName};
 use pipeline::run::{Resources, with_plain_keys};
@@ -55,12 +56,18 @@ pub(super) struct StageRun {
     pub(super) decodes_keys: bool,
     /// See [`TopicSchemas::learn_keys`].
     pub(super) asks_for_keys_at: Monotonic,
+    /// The position of the last commit. The status may show a later one.
+    pub(super) committed: Offset,
     /// The input has no records below this offset.
     trimmed: Offset,
     trims_at: Monotonic,
     has_warned_of_trimming: bool,
     is_held: bool,
     judges_at: Monotonic,
+    /// The generation of the deployments that the next two fields are from. `None` after a restore.
+    pub(super) generation: Option<u64>,
+    /// The stage that reads the repartition topic which this one writes.
+    reader: Option<ProcessorName>,
     /// Whether the readers of the output merge their writers by time.
     is_merged_by_time: bool,
     /// The time that the task had passed on before its last step, if it had a backlog.
@@ -195,6 +202,28 @@ impl Job {
         self.parts.deployments.pipeline(&name)
     }
 
+    /// Looks at the stages beside this one again if any deployment has changed.
+    pub(super) fn follow_stages(&mut self, task: &mut Task) {
+        let generation = Some(*self.parts.deployments.generations().borrow());
+        if self.deployment.stage.is_none() || std::mem::replace(&mut self.stage.generation, generation) == generation {
+            return;
+        }
+
+        let mut stages = self.parts.deployments.processors();
+        stages.retain(|other| other.deployed.deployment.pipeline() == self.deployment.pipeline());
+        let deployments = Vec::from_iter(stages.iter().map(|other| &*other.deployed.deployment));
+        task.set_shortcuts(Shortcuts::of(&self.deployment, &deployments));
+
+        let reader = stages
+            .iter()
+            .map(|other| &other.deployed)
+            .find(|other| self.deployment.writes_to_stage(&other.deployment));
+        let source = reader.and_then(|reader| Some(&reader.deployment.stage.as_ref()?.source));
+        self.stage.is_merged_by_time =
+            matches!(source, Some(Source::Repartition { order, .. }) if *order != Order::Arrival);
+        self.stage.reader = reader.map(|reader| reader.name.clone());
+    }
+
     pub(super) fn set_writer_partitions(&self, task: &mut Task) {
         for Writer { input, .. } in writers(&self.deployment) {
             let count = self.parts.placement.layout().topic(input.as_str());
@@ -214,15 +243,16 @@ impl Job {
         true
     }
 
+    pub(super) fn owes_trimming(&self) -> bool {
+        !writers(&self.deployment).is_empty() && self.stage.committed > self.stage.trimmed
+    }
+
     /// Deletes the records of a repartition topic that no restore needs. Only the run does that, so it never outlives a replay.
     pub(super) async fn trim_input(&mut self) {
-        if writers(&self.deployment).is_empty() || client::clock::monotonic() < self.stage.trims_at {
+        if !self.owes_trimming() || client::clock::monotonic() < self.stage.trims_at {
             return;
         }
-        // The status has the position of the last commit.
-        let Some(position) = self.entry.position().filter(|it| *it > self.stage.trimmed) else {
-            return;
-        };
+        let position = self.stage.committed;
         let parts = &self.parts;
         let input = &self.inputs.partitions[0];
         let topic = parts.placement.layout().topic(input.topic.as_str());
@@ -250,15 +280,11 @@ impl Job {
         };
         let now = client::clock::monotonic();
         if now >= self.stage.judges_at {
-            let (deployments, output) = (&self.parts.deployments, &self.deployment.output);
-            let mut processors = deployments.processors().into_iter().map(|it| it.deployed);
-            let reader = processors.find(|it| it.deployment.input == *output && !writers(&it.deployment).is_empty());
-            let source = reader
-                .as_ref()
-                .and_then(|it| Some(&it.deployment.stage.as_ref()?.source));
-            self.stage.is_merged_by_time =
-                matches!(source, Some(Source::Repartition { order, .. }) if *order != Order::Arrival);
-            let readers = reader.map(|it| deployments.tasks(&it)).unwrap_or_default();
+            let deployments = &self.parts.deployments;
+            let reader = self.stage.reader.as_ref().and_then(|name| deployments.processor(name));
+            let readers = reader
+                .map(|reader| deployments.tasks(&reader.deployed))
+                .unwrap_or_default();
             let (count, size_bytes) = self.stage.sampled;
             let record_bytes = RECORD_OVERHEAD_BYTES + size_bytes.checked_div(count).unwrap_or(0);
             self.stage.is_held =

@@ -4,6 +4,9 @@
 //! often, because a write to it costs several times as much as one to the changelog.
 //!
 //! Readers see the output of a transactional task only when it commits, so such output has a shorter interval of its own.
+//!
+//! A step of one writer sends progress records to all readers of its repartition topic. A reader that has got nothing else loses
+//! nothing in a crash, so it has a longer interval.
 
 use std::time::Duration;
 
@@ -31,6 +34,9 @@ const SLOW_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// The least interval while a backlog is worked off. With the usual one, commits would take a fifth of a pipeline's CPU time.
 pub const BEHIND_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Mere progress stays uncommitted for this many commit intervals.
+const PROGRESS_INTERVALS: u32 = 20;
+
 /// How long an idle task waits before it deletes further members of sets.
 const DELETION_PAUSE: Duration = Duration::from_millis(50);
 
@@ -38,8 +44,10 @@ const DELETION_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Default)]
 pub(super) struct Uncommitted {
     pub tombstones: PaneRecords,
-    /// Whether anything has changed, if only the progress.
+    /// Whether anything has changed, if only the position.
     pub is_changed: bool,
+    /// Set in place of that by [mere progress](Core::note_progress), to the time of the first.
+    progress_since: Option<Monotonic>,
     /// Whether a transaction is open.
     has_output: bool,
 }
@@ -77,7 +85,7 @@ impl Core {
         let (schedule, options) = (&self.schedule, &self.options);
         let actions = [
             (self.owes_updates(), Action::Emit, options.emit_interval),
-            (!self.is_committed(), Action::Commit, options.commit_interval),
+            (self.uncommitted.is_changed, Action::Commit, options.commit_interval),
             (self.uncommitted.has_output, Action::Commit, self.output_interval()),
             (
                 self.is_committed() && schedule.is_store_behind,
@@ -90,7 +98,20 @@ impl Core {
         outstanding
             .map(|(_, action, interval)| schedule.next(action, interval))
             .chain(deletion)
+            .chain(self.progress_deadline())
             .min()
+    }
+
+    /// Notes that the reader of a repartition topic has read on, or has moved stream time, without any effect on its state or output.
+    pub(super) fn note_progress(&mut self) {
+        self.uncommitted.progress_since.get_or_insert(self.schedule.now());
+        // Only a commit counts the records that were deleted unread.
+        self.uncommitted.is_changed |= !self.gaps.is_empty();
+    }
+
+    fn progress_deadline(&self) -> Option<Monotonic> {
+        let interval = self.options.commit_interval.saturating_mul(PROGRESS_INTERVALS);
+        Some(self.uncommitted.progress_since?.plus(interval))
     }
 
     /// Ends a step with a commit and a checkpoint, as far as they are due.
@@ -98,12 +119,18 @@ impl Core {
         if self.options.is_transactional && step.delivery.has_records() {
             (self.uncommitted.has_output, self.uncommitted.is_changed) = (true, true);
         }
+        // Stream time can make an operator delete state without an outcome.
+        if self.uncommitted.progress_since.is_some() && self.uncommitted_bytes() > 0 {
+            self.uncommitted.is_changed = true;
+        }
+
         let (options, needs_checkpoint) = (&self.options, self.is_cache_full() || self.has_many_tombstones());
         let is_due = is_halting
             || needs_checkpoint
             || self.is_output_due()
             || self.uncommitted_bytes() >= options.commit_after_bytes
-            || self.schedule.is_due(Action::Commit, options.commit_interval);
+            || (self.uncommitted.is_changed && self.schedule.is_due(Action::Commit, options.commit_interval))
+            || self.progress_deadline().is_some_and(|at| at <= self.schedule.now());
         if is_due && !self.is_committed() {
             self.commit(step);
             self.schedule.done(Action::Commit);
@@ -162,8 +189,8 @@ impl Core {
         self.options.checkpoint_interval.saturating_mul(steps)
     }
 
-    fn is_committed(&self) -> bool {
-        !self.uncommitted.is_changed
+    pub(super) fn is_committed(&self) -> bool {
+        !self.uncommitted.is_changed && self.uncommitted.progress_since.is_none()
     }
 
     fn uncommitted_bytes(&self) -> usize {
@@ -236,7 +263,7 @@ impl Core {
         let joined_at = self.joined_at();
         if let Some(stage) = &mut self.stage {
             stage.update_position();
-            stage.announce(joined_at, step);
+            stage.announce(joined_at, self.schedule.now(), step);
         }
         self.count_gaps();
         self.set_flushed(is_flush);

@@ -8,12 +8,14 @@
 //! Invariants:
 //! - The operator's offsets and positions are sequence numbers. All that leaves the task has the offsets of the input.
 //! - Event times do not move stream time. It moves to a row's carried time before that row is handled, and all timers that are due by
-//!   then fire first. It therefore makes no difference whether a progress record has brought that time earlier.
+//!   then fire first. It therefore makes no difference whether a progress record has brought that time earlier. The exception is a row
+//!   that is [taken early](early).
 //! - Each commit holds the cursor of the front at the operator's position, and the counts of the steps.
 
 mod closing;
 mod combiner;
 mod counts;
+mod early;
 mod envelope;
 mod origins;
 mod outlet;
@@ -39,7 +41,7 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use deployment::operation::JoinKind;
 use deployment::stage::{Order, Source, Stage, StageProgress, StageSteps};
-use model::{Offset, Timestamp, TopicName};
+use model::{Monotonic, Offset, Timestamp, TopicName};
 use plugin::state::SharedState;
 use plugin::{Batch, CallError, Output, Rejection, Transform};
 
@@ -222,8 +224,8 @@ impl Staging {
     }
 
     /// Adds a progress record to the output before a commit, if there is news.
-    pub(super) fn announce(&mut self, joined_at: Option<Timestamp>, step: &mut Step<'_>) {
-        if let Some(header) = self.outlet.as_mut().and_then(|outlet| outlet.announce(joined_at)) {
+    pub(super) fn announce(&mut self, joined_at: Option<Timestamp>, now: Monotonic, step: &mut Step<'_>) {
+        if let Some(header) = self.outlet.as_mut().and_then(|outlet| outlet.announce(joined_at, now)) {
             step.delivery.progress = Some(header);
         }
     }
@@ -276,9 +278,10 @@ impl Staging {
         }
     }
 
-    pub(super) fn progress(&self, stream_time: Option<Timestamp>) -> StageProgress {
+    /// `latest_time` is [`Core::latest_time`].
+    pub(super) fn progress(&self, stream_time: Option<Timestamp>, latest_time: Option<Timestamp>) -> StageProgress {
         let sequencer = self.sequencer();
-        let withheld = sequencer.map_or(self.withheld_time(), Sequencer::unconfirmed_time);
+        let withheld = sequencer.map_or(self.withheld_time(), |sequencer| sequencer.withheld_time(latest_time));
         StageProgress {
             steps: self.counts.show(),
             closes_at_ms: self.closes_at.map(Timestamp::millis),

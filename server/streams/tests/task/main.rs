@@ -13,6 +13,8 @@ mod event_times;
 #[cfg(test)]
 mod intervals;
 #[cfg(test)]
+mod light_traffic;
+#[cfg(test)]
 mod models;
 #[cfg(test)]
 mod operators;

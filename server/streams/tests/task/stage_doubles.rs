@@ -96,16 +96,27 @@ pub(crate) fn step(index: u16) -> Step {
 }
 
 pub(crate) fn start(stages: &Stages, partitions: &[(&str, usize)], limits: Limits) -> PipelineTrial<'static> {
+    PipelineTrial::new(stages, settings(partitions, limits), Box::new(plugins)).unwrap()
+}
+
+pub(crate) fn start_with_shortcuts(stages: &Stages, partitions: &[(&str, usize)]) -> PipelineTrial<'static> {
+    let settings = TrialSettings {
+        takes_shortcuts: true,
+        ..settings(partitions, Limits::default())
+    };
+    PipelineTrial::new(stages, settings, Box::new(plugins)).unwrap()
+}
+
+fn settings(partitions: &[(&str, usize)], limits: Limits) -> TrialSettings {
     let counts = partitions
         .iter()
         .map(|(name, it)| (topic(name), u32::try_from(*it).unwrap()));
-    let settings = TrialSettings {
+    TrialSettings {
         now: Timestamp::from_millis(NOW_MS),
         partitions: counts.collect(),
         limits,
         ..TrialSettings::default()
-    };
-    PipelineTrial::new(stages, settings, Box::new(plugins)).unwrap()
+    }
 }
 
 fn plugins(_: &ProcessorName, deployment: &Deployment, _: PartitionIndex) -> Result<(Plugin, StageSteps), String> {

@@ -3,6 +3,8 @@
 //! The time lags behind stream time by the longest that a result can, so no result is late in the next stage. A progress record goes
 //! out with a commit, and only if it says something new.
 
+use std::time::Duration;
+
 use bytes::BytesMut;
 use deployment::operation::CalendarUnit;
 use model::{Monotonic, PartitionIndex, Timestamp};
@@ -16,6 +18,8 @@ use crate::window::Windows;
 
 /// The envelopes that share an allocation.
 const BUFFER_BYTES: usize = 256 * RECORD_BYTES;
+/// How often a time is passed on that the readers only show.
+const SELDOM_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Outlet {
     source: SourceId,
@@ -23,6 +27,10 @@ pub(super) struct Outlet {
     /// All results with a lower carried time have been emitted.
     pub time: Option<Timestamp>,
     sent_time: Option<Timestamp>,
+    /// When the last progress record went out.
+    sent_at: Option<Monotonic>,
+    /// See [`deployment::shortcuts::Shortcuts::passes_time_seldom`]. The claim that follows the last record brings the last time.
+    pub passes_time_seldom: bool,
     pub claim: Option<Claim>,
     is_claim_sent: bool,
     /// The task may claim to be silent from then on.
@@ -51,6 +59,8 @@ impl Outlet {
             delay_ms: delay_ms(options),
             time: None,
             sent_time: None,
+            sent_at: None,
+            passes_time_seldom: false,
             claim: None,
             is_claim_sent: false,
             claims_at: None,
@@ -68,16 +78,18 @@ impl Outlet {
     }
 
     /// A claim that no longer holds needs no record. The readers find that out from the end of the input, or from the next result.
-    pub(super) fn has_news(&self) -> bool {
-        self.time > self.sent_time || (self.claim.is_some() && !self.is_claim_sent)
+    pub(super) fn has_news(&self, now: Monotonic) -> bool {
+        let is_too_soon = self.passes_time_seldom && self.sent_at.is_some_and(|at| now.since(at) < SELDOM_INTERVAL);
+        (self.time > self.sent_time && !is_too_soon) || (self.claim.is_some() && !self.is_claim_sent)
     }
 
     /// The header of the progress record for the next commit.
-    pub(super) fn announce(&mut self, joined_at: Option<Timestamp>) -> Option<Header> {
-        if !self.has_news() {
+    pub(super) fn announce(&mut self, joined_at: Option<Timestamp>, now: Monotonic) -> Option<Header> {
+        if !self.has_news(now) {
             return None;
         }
         (self.sent_time, self.is_claim_sent) = (self.time, true);
+        self.sent_at = Some(now);
         let envelope = Envelope {
             source: self.source,
             time: self.time,

@@ -2,10 +2,12 @@
 
 use std::ops::Range;
 
+use deployment::shortcuts::Shortcuts;
 use deployment::stage::StageProgress;
 use model::{Offset, Timestamp, TopicName};
 use plugin::Batch;
 
+use super::early::EarlyRule;
 use super::released::Releasing;
 use super::sequencer::{Phase, Sequencer};
 use super::{Front, Staging, closing};
@@ -57,11 +59,23 @@ impl Task {
         }
     }
 
+    /// Call it before the first step, and whenever the pipeline's stages change. Without it, the task takes none.
+    pub fn set_shortcuts(&mut self, shortcuts: Shortcuts) {
+        let core = self.operator.core_mut();
+        let early_rule = EarlyRule::of(&core.options.definition).filter(|_| shortcuts.takes_records_early);
+        if let Some(sequencer) = core.sequencer_mut() {
+            sequencer.early_rule = early_rule;
+        }
+        if let Some(outlet) = core.stage.as_deref_mut().and_then(|stage| stage.outlet.as_mut()) {
+            outlet.passes_time_seldom = shortcuts.passes_time_seldom;
+        }
+    }
+
     /// `None` unless the task belongs to a stage.
     #[must_use]
     pub fn stage_progress(&self) -> Option<StageProgress> {
         let core = self.core();
-        let mut progress = core.stage.as_deref()?.progress(core.stream_time);
+        let mut progress = core.stage.as_deref()?.progress(core.stream_time, core.latest_time());
         progress.owed_time_ms = core.owed_timestamp_ms();
         if core.options.delays() {
             progress.next_due_ms = core.entries.next_wall_timer().map(Timestamp::millis);
@@ -133,8 +147,11 @@ impl Core {
             outcome.give_up(&batch.row(*index), reason.to_owned());
         }
         let count = news.foreign.len() as u64;
-        self.counters.processed += count;
-        self.apply(outcome, count, step);
+        if count > 0 {
+            self.counters.processed += count;
+            self.apply(outcome, count, step);
+        }
+        self.note_progress();
         news.is_active
     }
 
@@ -147,7 +164,7 @@ impl Core {
         let Front::Repartition(sequencer) = &mut stage.front else {
             return false;
         };
-        sequencer.release(&mut releasing, &self.options.limits);
+        sequencer.release(&mut releasing, &self.options.limits, self.wall_clock);
         let has_rows = releasing.len() > 0;
         stage.released = releasing.finish();
         has_rows
@@ -167,10 +184,28 @@ pub(in crate::task) fn advance_time(
             true => operator.next_close()?,
             false => None,
         };
+        let next = timer
+            .filter(|due| Some(*due) > operator.core().stream_time)
+            .min(to)
+            .or(to);
+        note_move(operator, next)?;
+
         let core = operator.core_mut();
-        let next = timer.filter(|due| Some(*due) > core.stream_time).min(to).or(to);
-        (core.stream_time, core.last_row, core.uncommitted.is_changed) = (next, None, true);
+        (core.stream_time, core.last_row) = (next, None);
         operator.catch_up(step)?;
+    }
+    Ok(())
+}
+
+/// A time from the writers of a repartition topic is mere progress, unless it closes something.
+fn note_move(operator: &mut dyn Operator, to: Option<Timestamp>) -> Result<(), Halt> {
+    let core = operator.core();
+    let may_be_progress = !core.uncommitted.is_changed && !core.staging().reads_topic();
+
+    if may_be_progress && operator.next_close()?.is_none_or(|close| Some(close) > to) {
+        operator.core_mut().note_progress();
+    } else {
+        operator.core_mut().uncommitted.is_changed = true;
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
 //! The front of a stage that reads a repartition topic. It puts the records of all sources into one order that no pace can change.
+//! Only a record that is [taken early](super::early) leaves that order.
 //!
 //! Waiting records are only in memory, because the topic keeps them. A source that is far ahead stops being queued, and is read again
 //! from there when its turn comes.
@@ -27,6 +28,7 @@ use model::{Offset, Timestamp, TopicName};
 use plugin::Batch;
 
 use super::TopicEnds;
+use super::early::EarlyRule;
 use super::envelope::{Claim, Content, Envelope, SourceId, put_claim, put_time, read_claim, read_offset, read_time};
 use super::origins::Origins;
 use super::released::{ReleasedRow, Releasing};
@@ -46,6 +48,7 @@ pub(super) struct Sequencer {
     pub notes_origins: bool,
     /// See [`deployment::stage::Stage::merges_versions`].
     pub merges_versions: bool,
+    pub early_rule: Option<EarlyRule>,
     sources: BTreeMap<SourceId, Source>,
     /// The end of all that has been read.
     pub frontier: Offset,
@@ -90,6 +93,7 @@ impl Sequencer {
             follows_left,
             notes_origins: false,
             merges_versions: false,
+            early_rule: None,
             sources: BTreeMap::new(),
             frontier: start,
             lent: Vec::new(),
@@ -168,7 +172,7 @@ impl Sequencer {
     }
 
     /// Releases the next records that no source can precede any more. The operator must have processed the earlier ones.
-    pub(super) fn release(&mut self, releasing: &mut Releasing, limits: &Limits) {
+    pub(super) fn release(&mut self, releasing: &mut Releasing, limits: &Limits, now: Option<Timestamp>) {
         self.lent.clear();
         if !self.knows_sources() {
             return;
@@ -183,7 +187,7 @@ impl Sequencer {
             && releasing.size_bytes() <= limits.call_bytes / 2
             && limit.is_none_or(|limit| match self.order {
                 Order::Arrival => true,
-                Order::Time => time_ms <= limit.0,
+                Order::Time => time_ms <= limit.0 || self.may_go_early(id, limit.0, now),
                 Order::Strict => (time_ms, id) < limit,
             })
         {
@@ -196,10 +200,10 @@ impl Sequencer {
                     partial,
                 },
             ) = source.head().expect("the queue has not changed");
-            let (offset, time) = (
-                row.offset(),
-                carried.min(highest).filter(|_| self.order != Order::Arrival),
-            );
+            let offset = row.offset();
+            // A record that is taken early moves stream time only as far as the other sources allow.
+            let allowed = limit.map_or(highest, |(bound, _)| Timestamp::from_wire(bound).min(highest));
+            let time = carried.min(allowed).filter(|_| self.order != Order::Arrival);
             let parts = (row.key(), row.value(), row.timestamp());
             let released = ReleasedRow {
                 time,
@@ -237,6 +241,16 @@ impl Sequencer {
         }
     }
 
+    /// Whether the first record of a source need not wait for another source, which has only reached `bound`.
+    fn may_go_early(&self, id: SourceId, bound: Bound, now: Option<Timestamp>) -> bool {
+        let (Some(rule), Some(now), Some((row, timing))) = (&self.early_rule, now, self.sources[&id].head()) else {
+            return false;
+        };
+        timing
+            .carried
+            .is_some_and(|carried| rule.allows(row.timestamp(), carried, bound, now))
+    }
+
     fn origins(&self) -> Origins {
         let mut origins = Origins::new(self.merges_versions);
         for (id, source) in self.sources.iter().filter(|(_, source)| source.is_empty()) {
@@ -250,9 +264,13 @@ impl Sequencer {
         self.time_if(false)
     }
 
-    /// The later stream time that follows if the next lookup confirms the claims.
-    pub(super) fn unconfirmed_time(&self) -> Option<Timestamp> {
-        self.time_if(true).filter(|time| Some(*time) > self.time())
+    /// A later stream time that a pipeline downstream must wait for. `latest_time` is the highest event time that the operator has had.
+    ///
+    /// One follows if the next lookup confirms the claims. And a record that was taken early can still be followed by older ones.
+    pub(super) fn withheld_time(&self, latest_time: Option<Timestamp>) -> Option<Timestamp> {
+        let unconfirmed = self.time_if(true).filter(|time| Some(*time) > self.time());
+        let taken_early = self.early_rule.as_ref().and(latest_time.min(self.highest_time()));
+        unconfirmed.max(taken_early)
     }
 
     fn time_if(&self, trusts: bool) -> Option<Timestamp> {

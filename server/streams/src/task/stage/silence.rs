@@ -86,6 +86,7 @@ impl Core {
     /// Call it when all that stream time has made due has been emitted.
     pub(super) fn pass_time_on(&mut self) {
         let (claims_at, stream_time) = (self.next_claim(), self.stream_time);
+        let now = self.schedule.now();
         let is_complete = !self.owes_updates() && !self.staging().is_ending;
         let Some(outlet) = &mut self.staging_mut().outlet else {
             return;
@@ -94,7 +95,7 @@ impl Core {
         if is_complete {
             outlet.time = outlet.delayed(stream_time);
         }
-        let has_news = outlet.has_news();
+        let has_news = outlet.has_news(now);
         self.uncommitted.is_changed |= has_news;
     }
 
@@ -107,7 +108,7 @@ impl Core {
         if let Some(claim) = claim.filter(|_| outlet.claims_at.is_some_and(|at| at <= now)) {
             outlet.set_claim(claim);
         }
-        let has_news = outlet.has_news();
+        let has_news = outlet.has_news(now);
         self.uncommitted.is_changed |= has_news;
     }
 
