@@ -6,6 +6,7 @@
     bench.py --only failover,controller-failover,replication [--sides replicated,fsync,kafka] [--kills 20]
     bench.py --only rest,search,transforms,windows [--baseline BINARY]
     bench.py --only transactions,exactly-once,pipelines,tls,spread [--quick]
+    bench.py --only idle [--released BINARY]
     bench.py --only nexmark [--events 1000000] [--queries q4,q17] [--sides ours,flink] [--samples FILE] [--perf FILE]
 
 Each broker gets a fresh directory, a warm-up, and the same clients and data. Results are medians over the rounds; see README.md.
@@ -37,6 +38,7 @@ from tests.bench import (
     cluster_report,
     clusters,
     exactly_once,
+    idle_pipelines,
     measure,
     overview,
     pipelines,
@@ -59,7 +61,7 @@ from tests.harness import server as harness
 # These sections start their own servers and make their own tables.
 SEPARATE_SECTIONS = {
     "rest": rest, "search": search, "transforms": transforms, "windows": windows, "transactions": transactions,
-    "exactly-once": exactly_once, "pipelines": pipelines, "tls": tls, "spread": spread,
+    "exactly-once": exactly_once, "pipelines": pipelines, "tls": tls, "spread": spread, "idle": idle_pipelines,
 }  # fmt: skip
 DEFAULT_SECTIONS = (*cells.SECTIONS, *SEPARATE_SECTIONS, *cluster_cells.SECTIONS)
 SECTIONS = (*DEFAULT_SECTIONS, nexmark.NAME)
@@ -154,7 +156,8 @@ def fail_cluster(kind, side, error, results):
 def measure_separately(section, options, results):
     try:
         for cell, side, sample in section.samples(options):
-            note(f"{cell.section}: {side.title}, {', '.join(cell.labels())}: {sample['records_per_second']:.0f} records/s")
+            rate = f": {sample['records_per_second']:.0f} records/s" if "records_per_second" in sample else ""
+            note(f"{cell.section}: {side.title}, {', '.join(cell.labels())}{rate}")
             results.add(cell, side, sample)
     except SIDE_ERRORS as error:
         note(f"FAILED {section.__name__}: {error}")
@@ -295,6 +298,7 @@ def arguments():
     slow = "each sync takes so much longer, on all sides: produce, consume, latency, start"
     parser.add_argument("--slow-sync", type=float, default=0, metavar="MS", help=slow)
     parser.add_argument("--baseline", metavar="BINARY", help="a build of commit 9e7f7139, for the targets of rest and transforms")
+    parser.add_argument("--released", metavar="BINARY", help="a build of release 0.3.0 (dc525fe), for the target of idle")
     parser.add_argument("--quick", action="store_true", help="a tenth of the data, one round: to try the program")
     parser.add_argument("--json", type=pathlib.Path, metavar="FILE", help="every sample, as JSON")
     parser.add_argument("--chart", type=pathlib.Path, metavar="FILE", help="the main results, as SVG")

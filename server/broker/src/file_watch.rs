@@ -19,33 +19,30 @@ use tracing::error;
 use crate::node::Broker;
 use crate::partitions::shown;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Only one check in this many reads every partition's directory.
-const CHECKS_PER_SCAN: u32 = 5;
+/// Each check looks at every partition, also on an idle node.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How many files or offset ranges a fault names.
 const NAMED_MAX: usize = 3;
 
 /// Runs until the task is aborted.
 pub(crate) async fn keep_watch(broker: Arc<Broker>) {
-    for check in (0..CHECKS_PER_SCAN).cycle() {
+    loop {
         let broker = broker.clone();
         let _ = tokio::task::spawn_blocking(move || {
             let faults = broker.faults();
             remove_truncated_reports(&broker);
             faults.set(FaultCode::CorruptRecords, Vec::from_iter(corrupt_records(&broker)));
             faults.set(FaultCode::TruncatedRecords, Vec::from_iter(truncated_records(&broker)));
-            if check == 0 {
-                check_replicas(&broker);
-                check_strays(&broker);
-                faults.set(
-                    FaultCode::UncleanablePartitions,
-                    Vec::from_iter(uncleanable_logs(&broker)),
-                );
-                faults.set(
-                    FaultCode::IgnoredRemoteStorage,
-                    Vec::from_iter(ignored_remote_storage(&broker)),
-                );
-            }
+            check_replicas(&broker);
+            check_strays(&broker);
+            faults.set(
+                FaultCode::UncleanablePartitions,
+                Vec::from_iter(uncleanable_logs(&broker)),
+            );
+            faults.set(
+                FaultCode::IgnoredRemoteStorage,
+                Vec::from_iter(ignored_remote_storage(&broker)),
+            );
         })
         .await;
         sleep(CHECK_INTERVAL).await;

@@ -33,7 +33,9 @@ pub(crate) async fn watch_followers(components: Arc<Components>) {
             .queues()
             .shared_reads()
             .expire(broker.clock().monotonic());
-        let leaders = broker.partitions().matching(Partition::watches_followers);
+        let leaders = broker
+            .partitions()
+            .matching_in_replication(Partition::watches_followers);
         let before = std::mem::replace(&mut reachability, judge(&components, &leaders, &mut silence));
         if reachability == Reachability::Unreachable {
             if before != reachability {

@@ -216,6 +216,14 @@ impl Partitions {
         self.matching(|_| true)
     }
 
+    /// Like [`Partitions::matching`], if only a partition with other replicas or in recovery can match. A single node seldom has one.
+    pub(crate) fn matching_in_replication(&self, is_wanted: impl Fn(&Partition) -> bool) -> Vec<Arc<Partition>> {
+        if !self.queues.has_had_replication() {
+            return Vec::new();
+        }
+        self.matching(is_wanted)
+    }
+
     /// For periodic checks, which usually find nothing. `is_wanted` must take no lock.
     pub(crate) fn matching(&self, is_wanted: impl Fn(&Partition) -> bool) -> Vec<Arc<Partition>> {
         let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);

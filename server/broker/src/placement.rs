@@ -27,8 +27,13 @@ impl Placement for LeaderPlacement {
 
     fn next_change(&self) -> NextChange {
         let mut views = self.0.views();
+        let earlier = views.borrow().image.clone();
         Box::pin(async move {
-            if views.changed().await.is_err() {
+            if views
+                .wait_for(|view| view.image.may_differ_from(&earlier))
+                .await
+                .is_err()
+            {
                 std::future::pending::<()>().await;
             }
         })
@@ -98,5 +103,32 @@ impl Layout for Snapshot {
         let brokers = self.image.cluster.brokers.values();
         let outdated = brokers.filter(|broker| broker.has_outdated_plugin_host());
         outdated.map(|broker| broker.id).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::fixture::broker;
+    use crate::view::View;
+
+    #[tokio::test]
+    async fn a_record_without_effect_is_no_change_of_the_layout() {
+        let temporary = tempfile::tempdir().unwrap();
+        let placement = LeaderPlacement(broker(temporary.path()));
+        let mut image = Image::clone(&placement.0.view().image);
+        let mut change = placement.next_change();
+
+        image.end_offset = image.end_offset.plus(1);
+        placement.0.set_view(View {
+            image: Arc::new(image.clone()),
+        });
+        assert!((&mut change).now_or_never().is_none());
+
+        image.security = Arc::default();
+        placement.0.set_view(View { image: Arc::new(image) });
+        assert!(change.now_or_never().is_some());
     }
 }

@@ -81,7 +81,7 @@ impl Repairer {
         while !self.thread.pause(CHECK_INTERVAL) {
             let earlier = std::mem::take(&mut checks);
             let is_repairable = |it: &Partition| it.is_replicated() && !it.damage().is_empty() && it.is_writable();
-            for partition in self.broker.partitions().matching(is_repairable) {
+            for partition in self.broker.partitions().matching_in_replication(is_repairable) {
                 let count = earlier.get(&partition.key()).map_or(1, |count| count + 1);
                 checks.insert(partition.key(), count);
                 let is_due = count.is_power_of_two() || count.is_multiple_of(CHECKS_SKIPPED_MAX);

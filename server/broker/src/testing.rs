@@ -89,6 +89,28 @@ impl Dispatch for Mortal {
     }
 }
 
+/// The connection of a client whose fetches of one topic are counted.
+struct Counted {
+    node: Arc<BrokerDispatch>,
+    topic: &'static str,
+    fetches: Arc<AtomicI64>,
+}
+
+impl Dispatch for Counted {
+    fn api_versions(&self) -> &[ApiVersionRange] {
+        self.node.api_versions()
+    }
+
+    fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
+        if let Request::Fetch(fetch) = &request
+            && fetch.topics.iter().any(|wanted| &*wanted.topic == self.topic)
+        {
+            self.fetches.fetch_add(1, Ordering::Relaxed);
+        }
+        self.node.clone().dispatch(context, request)
+    }
+}
+
 pub struct TestBroker {
     pub client: Client,
     dispatch: Arc<BrokerDispatch>,
@@ -159,6 +181,19 @@ impl TestBroker {
         });
         let client = Client::in_process(mortal, self.broker.id(), client::Options::default());
         (client, is_dead)
+    }
+
+    /// A client, and the number of its Fetch requests for `topic`.
+    #[must_use]
+    pub fn counted_client(&self, topic: &'static str) -> (Client, Arc<AtomicI64>) {
+        let fetches = Arc::new(AtomicI64::new(0));
+        let counted = Arc::new(Counted {
+            node: self.dispatch.clone(),
+            topic,
+            fetches: fetches.clone(),
+        });
+        let client = Client::in_process(counted, self.broker.id(), client::Options::default());
+        (client, fetches)
     }
 
     /// Starts a transaction coordinator, with transactions V2.

@@ -99,6 +99,18 @@ impl ReplayError {
 }
 
 impl Image {
+    /// Whether a record since `earlier` may have changed the cluster. An idle controller writes records that change nothing.
+    #[must_use]
+    pub fn may_differ_from(&self, earlier: &Image) -> bool {
+        let is_shared = Arc::ptr_eq(&self.features, &earlier.features)
+            && Arc::ptr_eq(&self.cluster, &earlier.cluster)
+            && Arc::ptr_eq(&self.topics, &earlier.topics)
+            && Arc::ptr_eq(&self.configs, &earlier.configs)
+            && Arc::ptr_eq(&self.client_quotas, &earlier.client_quotas)
+            && Arc::ptr_eq(&self.security, &earlier.security);
+        !is_shared
+    }
+
     /// Whether a broker takes no new replicas (KIP-1066). The dynamic value counts before the broker has reported it,
     /// so a broker that is down can be drained too.
     pub(crate) fn is_cordoned(&self, broker: &BrokerRegistration) -> bool {

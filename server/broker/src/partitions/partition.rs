@@ -135,6 +135,7 @@ impl Partition {
         replica: Replica<LogDisk>,
         queues: Arc<Queues>,
     ) -> Arc<Self> {
+        queues.note_assignment(replica.state());
         Arc::new(Partition {
             internal: crate::internal_topics::is_internal(topic.as_str()),
             topic,
@@ -344,6 +345,7 @@ impl Partition {
     pub(crate) fn assign(self: &Arc<Self>, assignment: PartitionState, now: Monotonic) -> Arc<PartitionState> {
         let before = self.drive(|replica, effects| {
             replica.on_state(assignment, now, effects);
+            self.queues.note_assignment(replica.state());
             self.watches_followers
                 .store(watches_followers(replica), Ordering::Release);
             self.assignment.swap(Arc::new(replica.state().clone()))

@@ -1,9 +1,10 @@
 //! A set of partitions that need the attention of one task. A partition is in it at most once, which bounds its size.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use replication::{PartitionKey, SharedReads};
+use replication::{PartitionKey, PartitionState, SharedReads};
 use tokio::sync::Notify;
 
 use super::wake_relay::WakeRelay;
@@ -23,9 +24,22 @@ pub(crate) struct Queues {
     pub(crate) proposing: PartitionQueue,
     pub(crate) wake_relay: WakeRelay,
     shared_reads: Mutex<SharedReads>,
+    has_had_replication: AtomicBool,
 }
 
 impl Queues {
+    /// Call it before a partition publishes its assignment.
+    pub(super) fn note_assignment(&self, assignment: &PartitionState) {
+        if assignment.replicas.len() > 1 || assignment.is_recovering {
+            self.has_had_replication.store(true, Ordering::Release);
+        }
+    }
+
+    /// Whether any partition has had other replicas, or has had to recover.
+    pub(super) fn has_had_replication(&self) -> bool {
+        self.has_had_replication.load(Ordering::Acquire)
+    }
+
     /// Locks the records that wait for a leader's other followers.
     pub(crate) fn shared_reads(&self) -> MutexGuard<'_, SharedReads> {
         self.shared_reads.lock().unwrap_or_else(PoisonError::into_inner)

@@ -380,6 +380,11 @@ impl TaskBoard {
         self.reconciled.send_replace(generation);
     }
 
+    /// Has a change after each one of the metadata or the deployments, even if the generation stays the same.
+    pub(super) fn reconciliations(&self) -> watch::Receiver<u64> {
+        self.reconciled.subscribe()
+    }
+
     /// Returns when all tasks deployed up to this generation have started or failed to start.
     pub(crate) async fn settled(&self, generation: u64) {
         let mut reconciled = self.reconciled.subscribe();

@@ -28,7 +28,9 @@ use super::step_size::StepSize;
 use super::turns::{TaskTurn, need_turn};
 
 /// How long one fetch waits for new rows.
-const FETCH_WAIT: Duration = Duration::from_secs(5);
+pub(super) const FETCH_WAIT: Duration = Duration::from_secs(5);
+/// The same for a task that [rests](Inputs::is_resting).
+const RESTING_FETCH_WAIT: Duration = Duration::from_mins(5);
 /// A fetch and its decoded records fit into a core's cache.
 const FETCH_BYTES_MAX: usize = 256 << 10;
 /// The maximum records per fetch. It only matters for large or compressed batches.
@@ -38,6 +40,8 @@ const FETCH_RECORDS_MAX: usize = 65_536;
 pub(super) struct Inputs {
     readers: Vec<Reader>,
     pub(super) turn: Option<TaskTurn>,
+    /// The last read found nothing in a whole wait, and the task has no reason to wake up by itself.
+    pub(super) is_resting: bool,
 }
 
 struct Reader {
@@ -84,7 +88,7 @@ pub(super) enum Read {
     /// A large fetch was dropped, because other tasks have all turns.
     NoTurn,
     Query(Query),
-    /// A command or a request to close the windows has arrived.
+    /// A command or a request to close the windows has arrived, or the surroundings of a resting task have changed.
     Interrupted,
 }
 
@@ -104,7 +108,11 @@ impl Inputs {
         if readers.len() > 1 && matches!(task.options().time, TimeSource::Field(_)) {
             readers.iter_mut().for_each(|it| it.steps.look_past_tombstones());
         }
-        Inputs { readers, turn: None }
+        Inputs {
+            readers,
+            turn: None,
+            is_resting: false,
+        }
     }
 
     /// Whether the next step needs no wait for producers or their transactions.
@@ -185,17 +193,31 @@ impl Job {
         if !self.may_run() {
             return Ok(Read::Interrupted);
         }
+        let is_resting = inputs.is_resting;
         tokio::select! {
             biased;
             read = self.fill(inputs, deadline, size) => read,
             query = self.entry.queries.next() => Ok(Read::Query(query)),
             () = self.next_closing_request(), if self.deployment.stage.is_some() => Ok(Read::Interrupted),
             changed = commands.changed() => changed.map(|()| Read::Interrupted).map_err(|_| Halt::Asked(None)),
+            () = self.next_disturbance(), if is_resting => Ok(Read::Interrupted),
         }
     }
 
+    /// A series of changes wakes a resting task no more often than its fetches otherwise would.
+    async fn next_disturbance(&self) {
+        // The job keeps the board, which has the sender, so the wait cannot fail.
+        let _ = self.surroundings.clone().changed().await;
+        tokio::time::sleep(FETCH_WAIT).await;
+    }
+
     async fn fill(&self, inputs: &mut Inputs, deadline: Option<Monotonic>, size: &StepSize) -> Result<Read, Halt> {
-        let Inputs { readers, turn } = inputs;
+        let wait_max = if inputs.is_resting {
+            RESTING_FETCH_WAIT
+        } else {
+            FETCH_WAIT
+        };
+        let Inputs { readers, turn, .. } = inputs;
         let mut has_waited = false;
         // Each round adds rows to a step or finds an input at its end.
         loop {
@@ -222,7 +244,7 @@ impl Job {
                         *turn = None;
                     }
                     has_waited = true;
-                    let waited = self.wait_for_rows(waiting, deadline).await;
+                    let waited = self.wait_for_rows(waiting, deadline, wait_max).await;
                     // A transaction may have begun in the other input meanwhile.
                     readers.iter_mut().for_each(|reader| reader.stop = None);
                     waited
@@ -255,12 +277,13 @@ impl Job {
         &self,
         readers: &[Reader],
         deadline: Option<Monotonic>,
+        wait_max: Duration,
     ) -> (usize, Result<Fetched<LentRecords>, client::Error>) {
         let now = client::clock::monotonic();
         // A fetch waits whole milliseconds, and must not return before the deadline.
         let wait = deadline
-            .map_or(FETCH_WAIT, |deadline| deadline.since(now) + Duration::from_micros(999))
-            .min(FETCH_WAIT);
+            .map_or(wait_max, |deadline| deadline.since(now) + Duration::from_micros(999))
+            .min(wait_max);
         let fetch = |input: usize| async move { (input, self.fetch(input, &readers[input], wait).await) };
         // At least one does. Otherwise there would be nothing to wait for.
         let needs_rows = |input: usize| readers.get(input).is_some_and(|reader| reader.step.is_none());

@@ -105,6 +105,8 @@ pub(super) struct Job {
     pub(super) stage: StageRun,
     pub(super) upstream: UpstreamWatch,
     pub(super) closing: ClosingWatch,
+    /// Has a change if the metadata or the deployments have had one since the task last checked its rights and its tables.
+    pub(super) surroundings: watch::Receiver<u64>,
 }
 
 /// The partitions that a task reads. Each field has the input first, and then the right side of a join.
@@ -148,6 +150,7 @@ impl Job {
 
         Job {
             owner,
+            surroundings: launch.parts.board.reconciliations(),
             name: deployed.name,
             deployment: Arc::new(launch.parts.effective(&deployed.deployment)),
             parts: launch.parts,
@@ -367,7 +370,10 @@ impl Job {
         let again_at = self.follow_upstream(&mut task);
         let surveys_at = task.is_closing().then_some(self.closing.surveys_at);
         let deadline = [again_at, surveys_at, task.deadline()].into_iter().flatten().min();
+        inputs.is_resting = inputs.is_resting && deadline.is_none() && self.may_rest(&task);
         let read = self.read(inputs, deadline, size).await;
+        inputs.is_resting = deadline.is_none() && matches!(read, Ok(Read::Idle));
+        self.surroundings.mark_unchanged();
         // A fetch may have waited since before the owner lost a right, and its error names neither.
         if matches!(read, Ok(_) | Err(Halt::Again(_))) {
             self.check_rights()?;
@@ -420,6 +426,20 @@ impl Job {
             task = self.advance(task, call, size).await?;
         }
         self.share_turn(task, inputs, size).await
+    }
+
+    /// Whether an idle task without a deadline has nothing to do until records arrive or its surroundings change.
+    fn may_rest(&self, task: &Task) -> bool {
+        // Only the end of a wait shows that a connection to another broker is dead.
+        let reads_locally = !self.parts.placement.is_worker() && self.inputs.partitions.len() == 1;
+        // Each call gives back the memory that the budget lacks.
+        let has_spare_memory = task.cached_bytes() > CACHE_BYTES_MIN;
+
+        reads_locally
+            && !has_spare_memory
+            && self.stage.tables.is_empty()
+            && !self.owes_trimming()
+            && task.wanted_ends().is_empty()
     }
 
     async fn act_on_closing(&mut self, mut task: Task, size: &mut StepSize) -> Result<Task, Halt> {

@@ -8,6 +8,7 @@ mod fencing;
 pub(crate) mod node;
 mod pipelines;
 mod releases;
+mod resting;
 mod succession;
 mod upstream;
 
