@@ -21,10 +21,10 @@ BUDGETS = {
     "produce, 1 record": 33_000,
     "produce, 150 records": 57_000,
     "windowed count": 9_500,
-    "pipeline, reshape": 1,
-    "pipeline, aggregate": 1,
-    "pipeline, best rows": 1,
-    "pipeline, join": 1,
+    "pipeline, reshape": 24_000,
+    "pipeline, aggregate": 17_500,
+    "pipeline, best rows": 39_500,
+    "pipeline, join": 23_500,
 }
 # Far fewer instructions mean that the budget is outdated, or that a function in COUNTED has another name.
 SHARE_MIN = 0.75

@@ -773,7 +773,7 @@ export interface paths {
         put?: never;
         /**
          * Pause a pipeline
-         * @description State and positions are kept.
+         * @description State and positions are kept. The response comes once the tasks have stopped.
          */
         post: operations["pause_pipeline"];
         delete?: never;
@@ -4386,6 +4386,8 @@ export interface components {
             name: string;
             /** @description The change cannot keep the state, and is refused without `replay`. */
             needs_replay: boolean;
+            /** @description The processors that run the pipeline afterwards, upstream first. */
+            stages: components["schemas"]["PlannedStage"][];
             /**
              * Format: int64
              * @description The version afterwards. A change of comments keeps it.
@@ -4572,6 +4574,30 @@ export interface components {
             /** Format: int32 */
             partition: number;
             topic: string;
+        };
+        /** @description A processor that runs some steps of a pipeline. */
+        PlannedStage: {
+            /** @description The fields of the aggregate that the partial results are for. */
+            fields: string[];
+            input: string;
+            name: string;
+            output: string;
+            /** @description Why an aggregate gets whole records. Null in all other cases. */
+            reason: string | null;
+            /** @enum {string} */
+            sends: "results" | "whole_records" | "partial_results";
+            /** @description Empty if it only passes records on, or tracks the rows of a table. */
+            steps: components["schemas"]["PlannedStep"][];
+        };
+        /** @description A step of the file. */
+        PlannedStep: {
+            /**
+             * Format: int32
+             * @description Its position in `steps`, from 0.
+             */
+            index: number;
+            /** @description Such as `filter`. */
+            kind: string;
         };
         /** @description A topic that a pipeline creates. A replay creates its changelogs and repartition topics again. */
         PlannedTopic: {
