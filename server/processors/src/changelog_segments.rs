@@ -26,7 +26,7 @@ pub(crate) const LIMITS: [(&str, i64); 3] = [
     ("max.compaction.lag.ms", 7 * 24 * HOUR_MS),
 ];
 
-/// Runs until the node stops. Every node does it, because the change is the same whoever makes it.
+/// Runs until the node stops. Every node does it, because they all make the same change.
 pub(crate) async fn limit(
     placement: Arc<dyn Placement>,
     client: Client,
