@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::TestCaseResult;
 use serde_json::json;
-use streams::{Limits, PipelineTrial};
+use streams::{DeadLetter, Limits, PipelineTrial};
 
 use super::inputs::{Inputs, Log, Object, TABLE_KEYS, Topic, any_topic};
 use super::naive::{Outcome, expected, line};
@@ -184,7 +184,7 @@ impl Case {
         Outcome {
             records,
             dead_letters: output.dead_letters.len(),
-            late: output.late.len(),
+            late: late_count(&self.stages(edited.unwrap_or(&self.shape)), &player.trial, &output.late),
         }
     }
 }
@@ -236,6 +236,23 @@ impl Player<'_> {
             self.pushed[index] += 1;
         }
     }
+}
+
+/// A late partial result is counted, but has no records to list. Its writer cannot know that a window had closed before an edit
+/// extended its grace period.
+fn late_count(stages: &Stages, trial: &PipelineTrial<'_>, listed: &[(ProcessorName, DeadLetter)]) -> usize {
+    let counts = trial.step_counts();
+    let of_stage = |(name, deployment): &(ProcessorName, Deployment)| {
+        let stage = deployment.stage.as_ref().unwrap();
+        match &stage.state {
+            Some(state) if stage.source.has_partials() => {
+                let step = counts.iter().find(|step| step.index == state.index);
+                step.map_or(0, |step| step.late as usize)
+            }
+            _ => listed.iter().filter(|(other, _)| other == name).count(),
+        }
+    };
+    stages.iter().map(of_stage).sum()
 }
 
 fn shown(topic: &str, record: &TopicRecord, time: i64) -> String {
