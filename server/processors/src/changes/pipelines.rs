@@ -25,28 +25,27 @@ mod sink_plan;
 mod sink_target;
 mod source_plan;
 mod table_replay;
+mod task_ends;
 mod topic_plan;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use client::CallContext;
 use deployment::pipeline::{DeployedPipeline, Intent, PipelineName, StoredPipeline};
 use deployment::records::From;
 use deployment::report::ReportKey;
-use deployment::running::TaskPhase;
 use deployment::{Deployment, ProcessorName};
 use model::TopicName;
 use model::causes::describe;
 use plugin::Digest;
-use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use self::candidate::{Candidate, Prepared};
 use self::plan::{Change, Planner};
 use self::request::{Replay, Request};
+use self::task_ends::{not_paused, still_runs};
 use super::deploying::check_transactions;
 use super::start::{await_start, first_offsets};
 use super::{ProcessorChange, Writer, topics};
@@ -60,10 +59,6 @@ pub use self::plan::{Plan, PlanAction};
 pub use self::sink_plan::SinkPlan;
 pub(crate) use self::table_replay::TABLE_REPLAYS_MAX;
 pub use source_plan::SourcePlan;
-
-/// How long a request waits for the tasks of an earlier version to end.
-const REPLACEMENT_WAIT_MAX: Duration = Duration::from_secs(15);
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// One pipeline as a request gives it.
 #[derive(Clone)]
@@ -170,31 +165,10 @@ impl Plugins {
     pub async fn set_pipeline_paused(&self, name: &PipelineName, paused: bool) -> Result<(), Error> {
         self.store_pause(name, paused).await?;
 
-        let until = Instant::now() + REPLACEMENT_WAIT_MAX;
-        while paused && let Some(task) = self.task_before_pause(name) {
-            if Instant::now() >= until {
-                return Err(still_runs(
-                    &task,
-                    "the pause is stored; repeat the request to wait again",
-                ));
-            }
-            sleep(POLL_INTERVAL).await;
+        if paused && let Some(task) = self.await_pause(name).await {
+            return Err(not_paused(&task));
         }
         Ok(())
-    }
-
-    /// A task that still runs, although its stage is paused.
-    fn task_before_pause(&self, name: &PipelineName) -> Option<ReportKey> {
-        let stages = self.pipeline(name)?.stages;
-        stages.iter().filter(|stage| stage.deployment.paused).find_map(|stage| {
-            let mut tasks = self.deployments.tasks(stage).into_iter();
-            let task = tasks.find(|task| task.phase == TaskPhase::Running)?;
-            Some(ReportKey {
-                name: stage.name.clone(),
-                partition: task.partition,
-                broker: task.broker,
-            })
-        })
     }
 
     async fn store_pause(&self, name: &PipelineName, paused: bool) -> Result<(), Error> {
@@ -241,18 +215,6 @@ impl Plugins {
             }
         }
         Ok(())
-    }
-
-    /// Returns a task that has not taken up its stage's latest record in time.
-    async fn await_replacement(&self, name: &PipelineName) -> Option<ReportKey> {
-        let until = Instant::now() + REPLACEMENT_WAIT_MAX;
-        loop {
-            let task = self.outdated_tasks(&[self.pipeline(name)?]).pop()?;
-            if Instant::now() >= until {
-                return Some(task);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
     }
 }
 
@@ -419,15 +381,4 @@ fn changed_stages(pipeline: &DeployedPipeline, change: impl Fn(&mut Deployment))
         (stage.name.clone(), Some(deployment))
     });
     changed.collect()
-}
-
-fn still_runs(task: &ReportKey, outcome: &str) -> Error {
-    let detail = format!(
-        "after {} s, node {} may still run an earlier version of {} on partition {}; {outcome}",
-        REPLACEMENT_WAIT_MAX.as_secs(),
-        task.broker,
-        task.name,
-        task.partition
-    );
-    Error::new(Refusal::NotFollowed, detail)
 }
