@@ -29,10 +29,22 @@ enum Threshold {
     /// The loss is only ever a warning.
     Never,
     Any,
+    /// The same for a count of results, which is no share of the records.
+    AnyResult,
     /// For results that are wrong, not merely missing. One record is enough.
     OnePercent,
     High,
     NearlyAll,
+}
+
+impl Threshold {
+    /// Such as "3 of the last 100 records".
+    fn amount(self, count: u64, which: &str, total: u64) -> String {
+        match self {
+            Threshold::AnyResult => format!("{count} of the results for {which}{total} records"),
+            _ => format!("{count} of {which}{total} records"),
+        }
+    }
 }
 
 struct Rule {
@@ -103,8 +115,8 @@ impl ProcessorStatus {
             .is_none()
             .then(|| (self.rejected_records(), Share { count, total }));
         let describe = |(rule, Share { count, total }): (Rule, Share)| {
-            let warning = (count > 0).then(|| rule.fault(&format!("{count} of all {} records", total.max(count))));
-            (rule.allowance, warning)
+            let share = rule.threshold.amount(count, "all ", total.max(count));
+            (rule.allowance, (count > 0).then(|| rule.fault(&share)))
         };
         losses.chain(rejected).map(describe).collect()
     }
@@ -385,10 +397,10 @@ impl ProcessorStatus {
         let topic = self.deployed.name.dead_letter_topic();
         Rule {
             allowance: Allowance::Rejected,
-            threshold: Threshold::Any,
+            threshold: Threshold::AnyResult,
             code: FaultCode::RejectedResults,
             condition: "has lost results",
-            what: format!("gave a result that could not be computed or written, and went to {topic}."),
+            what: format!("could not be computed or written, and went to {topic}."),
             remedy: "The dead letters give the reason. Remove it, then replay the processor.",
         }
     }
@@ -401,17 +413,17 @@ impl ProcessorStatus {
             let is_enough = count >= RECORDS_MIN || (is_whole && count >= MAJORITY_RECORDS_MIN && percent > 50);
             let is_fault = match threshold {
                 Threshold::Never => false,
-                Threshold::Any => count > 0,
+                Threshold::Any | Threshold::AnyResult => count > 0,
                 Threshold::OnePercent => percent >= 1 && (is_whole || is_enough),
                 Threshold::High => percent >= HIGH_PERCENT && is_enough,
                 Threshold::NearlyAll => percent >= NEARLY_ALL_PERCENT && is_enough,
             };
-            let percent = if percent > 0 {
+            let percent = if percent > 0 && threshold != Threshold::AnyResult {
                 format!(" ({percent}%)")
             } else {
                 String::new()
             };
-            is_fault.then(|| format!("{count} of {which}{total} records{percent}"))
+            is_fault.then(|| threshold.amount(count, which, total) + &percent)
         };
         let in_task = |task: &TaskStatus| {
             Some(format!(

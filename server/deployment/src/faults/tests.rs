@@ -110,6 +110,16 @@ fn one_late_partition_among_many_is_a_fault() {
 }
 
 #[test]
+fn a_lost_result_is_not_counted_as_one_record() {
+    let mut status = join(1, "");
+    read(&mut status, 0, 4, r#"{"rejected_results":1}"#);
+
+    let detail = &status.faults(Timestamp::from_millis(0))[0].detail;
+    let expected = "1 of the results for the last 4 records could not be computed or written";
+    assert!(detail.starts_with(expected), "{detail}");
+}
+
+#[test]
 fn a_loss_stays_a_fault_for_a_day_after_its_cause_is_gone() {
     for (counts, code) in [
         (r#"{"late":90}"#, "late_records"),
