@@ -48,19 +48,26 @@ pub(super) fn substring(call: &Call<'_>) -> Outcome {
 /// The parts of a text from the record borrow from it.
 pub(super) fn split<'a>(call: &Call<'_>, arguments: &[Value<'a>]) -> Result<Value<'a>, Error> {
     match &arguments[0] {
-        Value::Text(Cow::Borrowed(text)) => parts(call, text),
-        _ => parts(call, call.text(0)?)?.detached(call.budget, 0),
+        Value::Text(Cow::Borrowed(text)) => parts(call, text, |part| Value::Text(Cow::Borrowed(part))),
+        _ => parts(call, call.text(0)?, Value::text),
     }
 }
 
-fn parts<'a>(call: &Call<'_>, mut rest: &'a str) -> Result<Value<'a>, Error> {
+fn parts<'text, 'a>(
+    call: &Call<'_>,
+    mut rest: &'text str,
+    value_of: impl Fn(&'text str) -> Value<'a>,
+) -> Result<Value<'a>, Error> {
     let (separator, limit) = (call.text(1)?, call.limit(2)?);
     if let &[byte] = separator.as_bytes() {
         // The search for a text takes longer to prepare than a short one takes to run.
-        return list(call, rest.splitn(limit, |letter| letter == char::from(byte)));
+        return list(
+            call,
+            rest.splitn(limit, |letter| letter == char::from(byte)).map(value_of),
+        );
     }
     if !separator.is_empty() {
-        return list(call, rest.splitn(limit, separator));
+        return list(call, rest.splitn(limit, separator).map(value_of));
     }
     let characters = (1..=limit).map_while(|count| {
         let first = rest.chars().next()?;
@@ -68,7 +75,7 @@ fn parts<'a>(call: &Call<'_>, mut rest: &'a str) -> Result<Value<'a>, Error> {
         rest = later;
         Some(part)
     });
-    list(call, characters)
+    list(call, characters.map(value_of))
 }
 
 pub(super) fn join(call: &Call<'_>) -> Outcome {
@@ -109,7 +116,7 @@ pub(super) fn extract_all(call: &Call<'_>) -> Outcome {
         call.budget.charge(ITERATION_COST)?;
         parts.extend(extracted(&groups));
     }
-    list(call, parts.into_iter())?.detached(call.budget, 0)
+    list(call, parts.into_iter().map(Value::text))
 }
 
 /// In the replacement, `\0` is the match, `\1` to `\9` are its groups, and `\\` is a backslash.
@@ -156,11 +163,11 @@ fn extracted<'a>(groups: &Captures<'a>) -> Option<&'a str> {
     groups.get(groups.len() - 1).map(|it| it.as_str())
 }
 
-fn list<'a>(call: &Call<'_>, parts: impl Iterator<Item = &'a str>) -> Result<Value<'a>, Error> {
+fn list<'a>(call: &Call<'_>, parts: impl Iterator<Item = Value<'a>>) -> Result<Value<'a>, Error> {
     let mut items = Vec::with_capacity(USUAL_PARTS);
     for part in parts {
         call.budget.charge(VALUE_COST)?;
-        items.push(Value::Text(Cow::Borrowed(part)));
+        items.push(part);
     }
     Ok(Value::list(items))
 }
