@@ -102,12 +102,26 @@ impl Image {
     /// Whether a record since `earlier` may have changed the cluster. An idle controller writes records that change nothing.
     #[must_use]
     pub fn may_differ_from(&self, earlier: &Image) -> bool {
-        let is_shared = Arc::ptr_eq(&self.features, &earlier.features)
-            && Arc::ptr_eq(&self.cluster, &earlier.cluster)
-            && Arc::ptr_eq(&self.topics, &earlier.topics)
-            && Arc::ptr_eq(&self.configs, &earlier.configs)
-            && Arc::ptr_eq(&self.client_quotas, &earlier.client_quotas)
-            && Arc::ptr_eq(&self.security, &earlier.security);
+        // Without `..`, so that a new part of the image cannot be forgotten here.
+        let Image {
+            end_offset: _,
+            epoch: _,
+            last_timestamp: _,
+            next_producer_id: _,
+            features,
+            cluster,
+            topics,
+            configs,
+            client_quotas,
+            security,
+        } = self;
+
+        let is_shared = Arc::ptr_eq(features, &earlier.features)
+            && Arc::ptr_eq(cluster, &earlier.cluster)
+            && Arc::ptr_eq(topics, &earlier.topics)
+            && Arc::ptr_eq(configs, &earlier.configs)
+            && Arc::ptr_eq(client_quotas, &earlier.client_quotas)
+            && Arc::ptr_eq(security, &earlier.security);
         !is_shared
     }
 
