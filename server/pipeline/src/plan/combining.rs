@@ -4,8 +4,9 @@
 //! for a dead letter. The writer sends each record as it is that would fail or be late.
 
 use deployment::operation::WindowSpec;
-use deployment::stage::{Combining, Source, Stage, StateAction, StateStep};
+use deployment::stage::{Combining, Source, Stage, StateAction};
 use deployment::{Deployment, ProcessorName};
+use expression::Capacity;
 use streams::{Definition, Emit, Limits};
 
 use crate::run::aggregator_of;
@@ -98,28 +99,31 @@ fn combining_for(reader: &Deployment) -> Option<Result<Combining, Obstacle>> {
     let window = reader.operation.window.as_ref();
 
     match (&state.action, window) {
-        (StateAction::Aggregate(fields), Some(window)) => Some(combining_of(reader, state, fields, window)),
+        (StateAction::Aggregate(fields), Some(window)) => {
+            let aggregator = aggregator_of(state.index, fields, state.layout.as_ref()).ok()?;
+            let combining = partial_bytes_max(reader, aggregator.capacity()).map(|bytes_max| Combining {
+                window: window.clone(),
+                fields: fields.clone(),
+                layout: state.layout.clone(),
+                bytes_max,
+            });
+            Some(combining)
+        }
         (StateAction::Module, Some(_)) => Some(Err(Obstacle::Module)),
         _ => None,
     }
 }
 
-fn combining_of(
-    reader: &Deployment,
-    state: &StateStep,
-    fields: &[(String, String)],
-    window: &WindowSpec,
-) -> Result<Combining, Obstacle> {
+/// `capacity` is `None` if a function of the aggregate cannot take partial results.
+fn partial_bytes_max(reader: &Deployment, capacity: Option<Capacity>) -> Result<usize, Obstacle> {
     let Ok(Definition::Aligned(aligned)) = Definition::of(&reader.operation) else {
         return Err(Obstacle::UnalignedWindows);
     };
     // After a silence, only the aggregate can tell that a record is late.
-    if reader.late_topic.is_some() && *window != (WindowSpec::Global {}) {
+    if reader.late_topic.is_some() && reader.operation.window != Some(WindowSpec::Global {}) {
         return Err(Obstacle::LateTopic);
     }
 
-    let aggregator = aggregator_of(state.index, fields, state.layout.as_ref()).ok();
-    let capacity = aggregator.and_then(|aggregator| aggregator.capacity());
     let capacity = capacity.ok_or(Obstacle::Function)?;
     let value_bytes = (STATE_BYTES_MAX / aligned.windows.per_row_max()).saturating_sub(capacity.sketch_bytes);
     let bytes_max = PARTIAL_BYTES_MAX.min(value_bytes / capacity.values.max(1));
@@ -131,10 +135,5 @@ fn combining_of(
         return Err(Obstacle::Updates);
     }
 
-    Ok(Combining {
-        window: window.clone(),
-        fields: fields.to_vec(),
-        layout: state.layout.clone(),
-        bytes_max,
-    })
+    Ok(bytes_max)
 }

@@ -37,7 +37,7 @@ pub fn describe(stages: &[(&ProcessorName, &Deployment)]) -> Vec<StagePlan> {
             (_, None) => Sent::Results,
             (Some(combining), _) => Sent::PartialResults(aggregated(&combining.fields)),
             (None, _) => {
-                let reader = stages.iter().find(|(_, reader)| reader.input == deployment.output);
+                let reader = stages.iter().find(|(_, reader)| deployment.writes_to_stage(reader));
                 Sent::WholeRecords(reader.and_then(|(_, reader)| obstacle(reader)))
             }
         };
