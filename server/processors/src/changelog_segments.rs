@@ -64,7 +64,12 @@ async fn limit_unchecked(
                 outcome = Err(Retry);
                 continue;
             }
-            warn!(%topic, error = describe(&error), "cannot limit the segments of the changelog; it is compacted late");
+            warn!(
+                %topic,
+                error = describe(&error),
+                "cannot limit the segments of the changelog, so it is compacted late; set its segment.bytes, or grant AlterConfigs \
+                 on it and restart"
+            );
         }
         checked().insert(key);
     }
