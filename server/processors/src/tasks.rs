@@ -23,7 +23,6 @@
 //! A sink has a run of its own in `sink`, because it must read on while its requests are under way.
 
 mod answers;
-mod backlogs;
 mod board;
 mod changelog;
 mod changelog_topic;

@@ -52,7 +52,6 @@ mod upstream;
 mod waiting_rows;
 mod work;
 
-pub use commit::BEHIND_INTERVAL;
 pub use counters::{Calls, Counters};
 pub use effect::{Commit, DeadLetter, DeadLetterSource, Delivery, Effect, Refusal, Refused, ResultRow};
 pub use merge::TOMBSTONE_RUN_MAX;
@@ -200,11 +199,6 @@ impl Task {
     /// Reports how long a commit took that ended a transaction.
     pub fn note_transaction_cost(&mut self, elapsed: Duration) {
         self.operator.core_mut().schedule.transaction_cost = Some(elapsed);
-    }
-
-    /// Tells the task whether it, or a task of its pipeline, is working off a backlog. Its output is late then anyway, so it commits less often.
-    pub fn set_behind(&mut self, is_behind: bool) {
-        self.operator.core_mut().schedule.is_behind = is_behind;
     }
 
     /// Reports the output of each result that its topic or its schema has refused. Call it after each delivery.

@@ -10,7 +10,6 @@ use memory::{Budget, SubjectLimit, Turns};
 use model::causes::describe;
 use tokio::sync::Semaphore;
 
-use super::backlogs::Backlogs;
 use super::board::TaskBoard;
 use super::halt::Halt;
 use super::local_store::Stores;
@@ -61,7 +60,6 @@ pub(crate) struct TaskParts {
     pub(super) coders: Arc<Coders>,
     pub(super) tables: Tables,
     pub(super) turns: Arc<Turns>,
-    pub(super) backlogs: Backlogs,
     pub(super) pace: Pace,
     /// One permit per core. Limits how many tasks compute at a time.
     pub(super) cores: Arc<Semaphore>,
@@ -78,7 +76,6 @@ impl TaskParts {
         TaskParts {
             producer: Producer::new(client.clone(), context.clone(), producer_options()),
             turns: Arc::new(turns_of_node()),
-            backlogs: Backlogs::default(),
             pace: Pace::default(),
             placement: plugins.placement.clone(),
             client,

@@ -18,7 +18,7 @@ use deployment::{Deployment, ProcessorName};
 use futures_util::future::BoxFuture;
 use memory::{Charge, Purpose};
 use model::causes::describe;
-use model::{Monotonic, PartitionIndex, TopicPartition};
+use model::{PartitionIndex, TopicPartition};
 use plugin::logs::Level;
 use plugin::{Logs, Measurements};
 use registry::{Inquirer, NodeCatalog};
@@ -99,8 +99,6 @@ pub(super) struct Job {
     pub(super) append_wait_max: Option<Duration>,
     pub(super) has_warned_of_full_cache: bool,
     pub(super) cache_memory: Charge,
-    /// Set while the next step needs no wait for records.
-    pub(super) backlog_since: Option<Monotonic>,
     pub(super) catalog: Arc<NodeCatalog>,
     pub(super) stage: StageRun,
     pub(super) upstream: UpstreamWatch,
@@ -172,7 +170,6 @@ impl Job {
             append_wait_max: None,
             has_warned_of_full_cache: false,
             cache_memory: Purpose::Caches.account().charge(0),
-            backlog_since: None,
             catalog,
             stage: StageRun::default(),
             upstream: UpstreamWatch::default(),
@@ -592,17 +589,10 @@ impl Job {
         }
     }
 
-    fn is_behind(&self) -> bool {
-        let name = self.deployment.pipeline().unwrap_or(self.name.as_str());
-        let backlogs = &self.parts.backlogs;
-        self.deployment.is_exactly_once() && backlogs.is_behind(name, self.backlog_since, client::clock::monotonic())
-    }
-
     async fn call(&self, mut task: Task, call: Call, size: &mut StepSize) -> Result<(Task, Call, Vec<Effect>), Halt> {
         task.set_wall_clock(client::clock::now());
         task.set_clock(client::clock::monotonic());
         task.set_partition_count(self.partition_count());
-        task.set_behind(self.is_behind());
         self.set_writer_partitions(&mut task);
         let (before, traps) = (task.counters().processed, task.calls().traps);
         let called = self.on_pool(move || {

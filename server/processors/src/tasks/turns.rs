@@ -58,11 +58,8 @@ impl Job {
         inputs: &mut Inputs,
         size: &mut StepSize,
     ) -> Result<Task, Halt> {
-        if inputs.has_backlog() {
-            self.backlog_since.get_or_insert_with(client::clock::monotonic);
-        } else {
+        if !inputs.has_backlog() {
             inputs.turn = None;
-            self.backlog_since = None;
         }
         if inputs.turn.take_if(|turn| turn.since.elapsed() >= TURN_TIME).is_none() {
             return Ok(task);

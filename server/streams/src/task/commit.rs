@@ -31,8 +31,6 @@ const OUTPUT_STEP_BYTES: usize = 1 << 20;
 /// The interval is at least this many times as long as the last transaction took to commit, up to [`SLOW_INTERVAL_MAX`].
 const TRANSACTION_COST_FACTOR: u32 = 4;
 const SLOW_INTERVAL_MAX: Duration = Duration::from_secs(2);
-/// The least interval while a backlog is worked off. With the usual one, commits would take a fifth of a pipeline's CPU time.
-pub const BEHIND_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Mere progress stays uncommitted for this many commit intervals.
 const PROGRESS_INTERVALS: u32 = 20;
@@ -149,16 +147,8 @@ impl Core {
 
     /// The first output of a run commits at once. Each run then makes progress, even if its next step outlasts a transaction.
     fn output_interval(&self) -> Duration {
-        let Some(cost) = self.schedule.transaction_cost else {
-            return Duration::ZERO;
-        };
-
-        let interval = output_interval(self.uncommitted_bytes(), cost);
-        if self.schedule.is_behind {
-            interval.max(BEHIND_INTERVAL)
-        } else {
-            interval
-        }
+        let cost = self.schedule.transaction_cost;
+        cost.map_or(Duration::ZERO, |cost| output_interval(self.uncommitted_bytes(), cost))
     }
 
     /// Commits first if changes of this size would not fit into the commit.

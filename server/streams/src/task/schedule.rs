@@ -22,8 +22,6 @@ pub(super) struct Schedule {
     pub is_store_behind: bool,
     /// How long the last commit of output took, as far as the caller has told. `None` before the first.
     pub transaction_cost: Option<Duration>,
-    /// See [`Task::set_behind`](super::Task::set_behind).
-    pub is_behind: bool,
 }
 
 impl Schedule {

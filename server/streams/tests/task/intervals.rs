@@ -156,19 +156,6 @@ fn output_in_a_transaction_commits_soon_and_before_the_next_step() {
 }
 
 #[test]
-fn output_commits_less_often_only_while_the_task_is_behind() {
-    let mut run = Run::new(transactional(Emit::Update));
-    run.task.set_behind(true);
-    run.at(1, &[("a", 1)]);
-    assert_eq!(run.shell.commits, 1, "the first output still commits at once");
-
-    run.at(200, &[("a", 2)]);
-    assert_eq!((run.shell.commits, run.deadline_ms()), (1, Some(501)));
-    run.task.set_behind(false);
-    assert_eq!(run.deadline_ms(), Some(101));
-}
-
-#[test]
 fn a_transaction_in_the_middle_of_an_emission_repeats_no_update() {
     let mut options = transactional(Emit::Interval);
     (options.limits.firings_per_call, options.limits.step_results) = (1, 1);
