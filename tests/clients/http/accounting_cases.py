@@ -392,7 +392,7 @@ def a_result_that_its_topic_refuses_is_a_fault_also_after_a_restart():
             node.stop()
             node.start()
             wait_ready()
-            assert faults(table)["rejected_results"]["detail"].startswith("1 of the last 3 records")
+            assert faults(table)["rejected_results"]["detail"].startswith("1 of the results for the last 3 records")
 
 
 @case

@@ -73,7 +73,7 @@ def the_count_of_rejected_results_is_committed_with_them():
             server.wait_for(lambda: committed(copy.dead_letters), "the dead letter is committed")
             crash(node)
             [fault] = copy.wait().settled["faults"]
-            assert fault["code"] == "rejected_results" and fault["detail"].startswith("1 of the last 3 records"), fault
+            assert fault["code"] == "rejected_results" and fault["detail"].startswith("1 of the results for the last 3 records"), fault
 
 
 @case
