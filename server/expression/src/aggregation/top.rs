@@ -40,6 +40,12 @@ impl Size {
     pub(super) fn admits(self, kept: usize, last_order: &[u8], next: &Entry<'_>) -> bool {
         kept < self.count || (self.has_ties && next.order == last_order)
     }
+
+    /// Whether `list` is full of entries that beat `next`. It does not read the ties, of which there can be thousands.
+    fn shuts_out(self, mut list: &[u8], next: &Entry<'_>) -> bool {
+        let last = std::iter::from_fn(|| Entry::read(&mut list)).nth(self.count - 1);
+        last.is_some_and(|last| *next >= last && !self.admits(self.count, last.order, next))
+    }
 }
 
 impl<'a> Entry<'a> {
@@ -81,8 +87,11 @@ pub(super) fn start(
 pub(super) fn merge(own: &mut Vec<u8>, other: &[u8], size: Size, merged: &mut Vec<u8>) -> Option<()> {
     let mut lists = [&own[..], other];
     let mut heads = [Entry::read(&mut lists[0]), Entry::read(&mut lists[1])];
-    if heads.contains(&None) {
+    let [Some(_), Some(best_other)] = heads else {
         return None;
+    };
+    if size.shuts_out(own, &best_other) {
+        return Some(());
     }
 
     let mut kept = 0;
@@ -119,4 +128,31 @@ pub(super) fn items(mut list: &[u8]) -> Result<Vec<Kept<'_>>, Error> {
         items.push(Kept::new(entry.item));
     }
     Ok(items)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(rank: u8) -> Vec<u8> {
+        [&[1, rank][..], &[0; TIME_BYTES], &[1, b'x']].concat()
+    }
+
+    #[test]
+    fn a_list_with_ties_is_copied_only_for_an_entry_that_it_takes() {
+        let size = Size {
+            count: 2,
+            has_ties: true,
+        };
+        let list = [entry(1), entry(5).repeat(100)].concat();
+        let mut own = list.clone();
+        let mut scratch = Vec::new();
+
+        merge(&mut own, &entry(6), size, &mut scratch).unwrap();
+        assert_eq!(own, list);
+        assert!(scratch.is_empty());
+
+        merge(&mut own, &entry(5), size, &mut scratch).unwrap();
+        assert_eq!(own, [list, entry(5)].concat());
+    }
 }
