@@ -4,7 +4,7 @@ import bisect
 import collections
 import dataclasses
 
-from tests.chaos import backup_checkers, group_checkers, sink_checkers, transaction_checkers
+from tests.chaos import backup_checkers, group_checkers, pipeline_checkers, sink_checkers, transaction_checkers
 
 METADATA_LOG = "__cluster_metadata-0"
 
@@ -31,6 +31,8 @@ class Evidence:
     versions: dict = dataclasses.field(default_factory=dict)
     # The values in the share group's dead-letter topic. None without `--all-groups`, or if the run ended early.
     dead_letters: list | None = None
+    # None without `--pipelines`, or if the run ended early.
+    pipeline_results: pipeline_checkers.Results | None = None
     # None without `--sinks`, or if the run ended early.
     delivered: sink_checkers.Delivered | None = None
     # None without `--backups`, or if the run ended early.
@@ -219,4 +221,6 @@ def applicable(evidence):
         found.append(recovery_is_within_the_bound)
     if evidence.backups is not None and evidence.committed is not None:
         found += [*RESTORED.values(), *backup_checkers.OWN]
-    return found + transaction_checkers.applicable(evidence) + group_checkers.applicable(evidence) + sink_checkers.applicable(evidence)
+    for subject in (transaction_checkers, group_checkers, pipeline_checkers, sink_checkers):
+        found += subject.applicable(evidence)
+    return found

@@ -7,7 +7,10 @@ import random
 import struct
 import time
 
-from tests.chaos import backup_checkers, backups, checkers, copies, faults, groups, pipeline, probes, processors, protection, registrations, sinks, writers
+from tests.chaos import (
+    backup_checkers, backups, checkers, copies, faults, groups, pipeline, pipeline_checkers, pipeline_files, probes, processors, protection,
+    registrations, sinks, writers,
+)  # fmt: skip
 from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, TOPIC, Connection, accepted
 from tests.chaos.consumers import CLIENT_SETTINGS, CommittedReader, Member
 from tests.chaos.history import History
@@ -148,6 +151,8 @@ class Experiment:
             self._wait("the share group is configured", groups.configure)
         self._wait("the group has offsets", self._commit_start)
         self._wait("the processors are deployed", lambda: processors.deploy(NODE_IDS[0]))
+        if self.options.pipelines:
+            self._wait("the pipelines are applied", lambda: pipeline_files.deploy(NODE_IDS[0]))
         if self.sinks:
             self._wait("the sinks are applied", lambda: self.sinks.deploy(NODE_IDS[0]))
             self.sinks.start()
@@ -360,6 +365,9 @@ class Experiment:
         finally:
             # If the results never became complete, the checkers can say which are missing.
             self._read_committed()
+        if self.options.pipelines:
+            self._wait("the pipelines have no lag", lambda: pipeline_files.unfinished(self.survivors[0].id))
+            self._wait("the pipelines have right results", self._compare_pipelines)
         if self.sinks:
             node_id = self.survivors[0].id
             self._wait("the sinks have no lag", lambda: self.sinks.unfinished(node_id))
@@ -411,6 +419,11 @@ class Experiment:
         with self._coordinator() as node:
             committed = node.committed(GROUP, logs)
         return [f"{TOPIC}-{it}: {committed[it]} of {len(logs[it])}" for it in logs if committed[it] != len(logs[it])]
+
+    def _compare_pipelines(self) -> list[str]:
+        """The last update of an interval can follow the end of the lag."""
+        self.evidence.pipeline_results = pipeline_files.results()
+        return [checker.__name__ for checker in pipeline_checkers.applicable(self.evidence) if any(checker(self.evidence))]
 
     def _compare_replicas(self):
         self.evidence.replicas = {

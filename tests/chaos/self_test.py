@@ -8,6 +8,7 @@ import json
 from tests.chaos import backup_checkers as backups
 from tests.chaos import checkers, pipeline
 from tests.chaos import group_checkers as groups
+from tests.chaos import pipeline_checkers as pipelines
 from tests.chaos import sink_checkers as sinks
 from tests.chaos import transaction_checkers as transactions
 from tests.chaos.pipeline import BY_USER, COPIES, COUNTS, ORDERS, PAYMENTS, Record
@@ -108,6 +109,7 @@ def correct_cluster():
     events.append(registered(1, 1, "a"))
     versions = {node_id: [("s", 1, 1, "a"), ("s", 2, 2, "b")] for node_id in (1, 2)}
     evidence = checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions, ["a:1"])
+    evidence.pipeline_results = correct_pipelines()
     evidence.delivered = correct_sinks(committed)
     return evidence
 
@@ -131,6 +133,23 @@ def correct_copy():
     original = backups.condensed(evidence.events + before + [added | {"ms": POINT_MS} for added in after])
     evidence.events = backups.events_of(restored, original)
     return restored
+
+
+def correct_pipelines():
+    pairs = [("w:0/0", "w:0/2"), ("w:0/1", "w:0/2"), ("w:2/0", "w:2/1")]
+    return {
+        pipelines.RUNNING_TOTALS: [("ada", {"orders": count}) for count in (1, 2, 3)],
+        pipelines.TOTALS: [("ada", {"orders": count}) for count in (1, 3)],
+        pipelines.PAIRS: [("w", {"order": order, "payment": payment}) for order, payment in pairs],
+    }
+
+
+def losing(topic, index):
+    return lambda evidence: evidence.pipeline_results[topic].pop(index)
+
+
+def repeating_last(topic):
+    return lambda evidence: evidence.pipeline_results[topic].append(evidence.pipeline_results[topic][-1])
 
 
 def correct_sinks(committed):
@@ -239,6 +258,12 @@ DAMAGE = [
     (transactions.enough_transactions_ran, without(name=f"{pipeline.COPIER}:1")),
     (transactions.enough_transactions_ran, without(outcome="unknown")),
     (transactions.enough_transactions_ran, lambda it: it.recoveries.extend([("kill", 1)] * 2)),
+    (pipelines.running_totals_count_each_order_once, losing(pipelines.RUNNING_TOTALS, 1)),
+    (pipelines.running_totals_count_each_order_once, repeating_last(pipelines.RUNNING_TOTALS)),
+    (pipelines.totals_rise_to_the_number_of_orders, losing(pipelines.TOTALS, -1)),
+    (pipelines.totals_rise_to_the_number_of_orders, repeating_last(pipelines.TOTALS)),
+    (pipelines.each_order_meets_each_payment_of_its_transaction_once, losing(pipelines.PAIRS, 0)),
+    (pipelines.each_order_meets_each_payment_of_its_transaction_once, repeating_last(pipelines.PAIRS)),
     (sinks.the_receiver_gets_each_key_in_order, lambda evidence: evidence.delivered.requests.reverse()),
     (sinks.the_receiver_gets_each_key_in_order, lambda evidence: evidence.delivered.requests.append(("bob", "aborted"))),
     (sinks.the_table_has_each_record_once_and_in_order, lambda evidence: evidence.delivered.rows.pop()),

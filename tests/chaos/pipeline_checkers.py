@@ -1,0 +1,60 @@
+"""The properties of the pipelines of `--pipelines`. Each is compared with the committed input. See checkers.py."""
+
+import collections
+import itertools
+import json
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from tests.chaos import pipeline
+
+RUNNING_TOTALS = "running-totals"
+TOTALS = "totals"
+PAIRS = "pairs"
+# Topic → the key and the value of each committed record.
+Results = dict[str, list[tuple[str, dict[str, Any]]]]
+
+
+def _values(evidence: Any, topic: str) -> list[dict[str, Any]]:
+    return [json.loads(record.value) for (name, _), log in evidence.committed.items() if name == topic for record in log]
+
+
+def _counts(evidence: Any, topic: str) -> Iterator[tuple[str, int, list[int]]]:
+    """Yields each user, the number of that user's orders, and the counts in the topic."""
+    orders = collections.Counter(order["user"] for order in _values(evidence, pipeline.ORDERS))
+    found = collections.defaultdict(list)
+    for user, value in evidence.pipeline_results[topic]:
+        found[user].append(value["orders"])
+
+    return ((user, orders[user], found[user]) for user in {*orders, *found})
+
+
+def running_totals_count_each_order_once(evidence: Any) -> Iterator[str]:
+    for user, orders, counts in _counts(evidence, RUNNING_TOTALS):
+        if counts != list(range(1, orders + 1)):
+            yield f"{user} has {orders} orders, but the results {counts}"
+
+
+def totals_rise_to_the_number_of_orders(evidence: Any) -> Iterator[str]:
+    for user, orders, counts in _counts(evidence, TOTALS):
+        is_rising = all(earlier < later for earlier, later in itertools.pairwise(counts))
+        if not is_rising or counts[-1:] != [orders]:
+            yield f"{user} has {orders} orders, but the results {counts}"
+
+
+def each_order_meets_each_payment_of_its_transaction_once(evidence: Any) -> Iterator[str]:
+    payments = collections.defaultdict(list)
+    for payment in _values(evidence, pipeline.PAYMENTS):
+        payments[payment["id"].split("/")[0]].append(payment["id"])
+
+    orders = (order["id"] for order in _values(evidence, pipeline.ORDERS))
+    expected = collections.Counter((order, payment) for order in orders for payment in payments[order.split("/")[0]])
+    found = collections.Counter((value["order"], value["payment"]) for _, value in evidence.pipeline_results[PAIRS])
+    for pair in (expected - found) + (found - expected):
+        yield f"{pair} is there {found[pair]} times, not {expected[pair]}"
+
+
+def applicable(evidence: Any) -> list[Callable[[Any], Iterator[str]]]:
+    if evidence.pipeline_results is None or evidence.committed is None:
+        return []
+    return [running_totals_count_each_order_once, totals_rise_to_the_number_of_orders, each_order_meets_each_payment_of_its_transaction_once]

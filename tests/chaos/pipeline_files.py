@@ -1,0 +1,44 @@
+"""The pipelines of `--pipelines`. Their records cross a repartition topic one by one, as partial results, and from two topics."""
+
+import contextlib
+from typing import Any
+
+from tests.chaos import pipeline
+from tests.chaos.machines import BOOTSTRAP
+from tests.chaos.pipeline_checkers import PAIRS, RUNNING_TOTALS, TOTALS, Results
+from tests.chaos.processors import GRACE_MS, GUARANTEE, api
+from tests.cluster.steps.pipelines import Reader
+
+TRANSACTION = 'value.id.split("/")[0]'
+COUNT = {"window": {"type": "global"}, "fields": {"orders": "count()"}}
+# All records of a transaction have the same time.
+JOIN = {"type": "stream-stream", "before": "1s", "after": "1s", "grace": f"{GRACE_MS}ms"}
+# Each pipeline writes to the topic of its name.
+STEPS: dict[str, list[dict[str, Any]]] = {
+    RUNNING_TOTALS: [{"key": "value.user"}, {"aggregate": COUNT}],
+    TOTALS: [{"key": "value.user"}, {"aggregate": COUNT | {"emit": "interval", "emit_interval": "1s"}}],
+    PAIRS: [
+        {"key": TRANSACTION},
+        {"join": JOIN | {"topic": pipeline.PAYMENTS, "key": TRANSACTION, "time": "value.at", "as": "payment"}},
+        {"map": {"order": "value.id", "payment": "value.payment.id"}},
+    ],
+}
+
+
+def deploy(node_id: int) -> None:
+    """Repeating it changes nothing."""
+    for name, steps in STEPS.items():
+        api(node_id, "PUT", f"pipelines/{name}", {"from": pipeline.ORDERS, "time": "value.at", "steps": steps, "to": name})
+        guarantee = api(node_id, "GET", f"pipelines/{name}/status")["guarantee"]
+        assert guarantee == GUARANTEE, f"{name} has the guarantee {guarantee}"
+
+
+def unfinished(node_id: int) -> list[str]:
+    statuses = [api(node_id, "GET", f"pipelines/{name}/status") for name in STEPS]
+    busy = [status for status in statuses if (status["state"], status["lag"]) != ("running", 0)]
+    return [f"{status['name']} is {status['state']} with lag {status['lag']}: {status['faults']}" for status in busy]
+
+
+def results() -> Results:
+    with contextlib.closing(Reader(BOOTSTRAP, STEPS)) as reader:
+        return {topic: [(key, value) for key, value, _ in records] for topic, records in reader.read_to_end().items()}
