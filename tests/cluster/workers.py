@@ -473,8 +473,10 @@ def markers_that_kafka_loses_change_no_result(cluster, admin):
         source.write(sent[-1], key="a")
         sleep(0.02)
         worker.freeze()
+        # A transaction that still has a record to write cannot commit without the output's leader.
+        has_written_all = sent[-1] in output.read()
         # The second look lets a commit arrive that was under way.
-        if all(output.has_open_transaction() and state() == "Ongoing" for _ in range(2)):
+        if has_written_all and all(output.has_open_transaction() and state() == "Ongoing" for _ in range(2)):
             return True
         worker.thaw()
         return False
