@@ -125,7 +125,8 @@ const LONG: &[Stage] = &[
     .with_defaults(&["--seeds", "20000"]),
     Stage::new("broken-rules", 5 * HOUR, &["cargo", "xtask", "soak", "broken-rules"]),
     Stage::new("dead-node", HOUR, &["tests/chaos/run", "--dead-node"]),
-    Stage::new("chaos", 2 * HOUR, &["tests/chaos/run", "--all-groups", "--pipelines"]).with_defaults(&[
+    Stage::new("chaos", 2 * HOUR, &["tests/chaos/run", "--all-groups"]).with_defaults(&[
+        "--pipelines",
         "--seconds",
         "3600",
         "--available-within",
