@@ -366,7 +366,7 @@ class Experiment:
             # If the results never became complete, the checkers can say which are missing.
             self._read_committed()
         if self.options.pipelines:
-            self._wait("the pipelines have no lag", lambda: pipeline_files.unfinished(self.survivors[0].id))
+            self._wait("the pipelines have no lag", lambda: processors.busy(self.survivors[0].id, "pipelines", pipeline_files.STEPS))
             self._wait("the pipelines have right results", self._compare_pipelines)
         if self.sinks:
             node_id = self.survivors[0].id

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.chaos import pipeline
+from tests.chaos.transaction_checkers import committed_records, differences
 
 RUNNING_TOTALS = "running-totals"
 TOTALS = "totals"
@@ -15,13 +16,9 @@ PAIRS = "pairs"
 Results = dict[str, list[tuple[str, dict[str, Any]]]]
 
 
-def _values(evidence: Any, topic: str) -> list[dict[str, Any]]:
-    return [json.loads(record.value) for (name, _), log in evidence.committed.items() if name == topic for record in log]
-
-
 def _counts(evidence: Any, topic: str) -> Iterator[tuple[str, int, list[int]]]:
     """Yields each user, the number of that user's orders, and the counts in the topic."""
-    orders = collections.Counter(order["user"] for order in _values(evidence, pipeline.ORDERS))
+    orders = collections.Counter(json.loads(order.value)["user"] for order in committed_records(evidence, pipeline.ORDERS))
     found = collections.defaultdict(list)
     for user, value in evidence.pipeline_results[topic]:
         found[user].append(value["orders"])
@@ -44,14 +41,14 @@ def totals_rise_to_the_number_of_orders(evidence: Any) -> Iterator[str]:
 
 def each_order_meets_each_payment_of_its_transaction_once(evidence: Any) -> Iterator[str]:
     payments = collections.defaultdict(list)
-    for payment in _values(evidence, pipeline.PAYMENTS):
-        payments[payment["id"].split("/")[0]].append(payment["id"])
+    for record in committed_records(evidence, pipeline.PAYMENTS):
+        payment = json.loads(record.value)["id"]
+        payments[payment.split("/")[0]].append(payment)
 
-    orders = (order["id"] for order in _values(evidence, pipeline.ORDERS))
-    expected = collections.Counter((order, payment) for order in orders for payment in payments[order.split("/")[0]])
-    found = collections.Counter((value["order"], value["payment"]) for _, value in evidence.pipeline_results[PAIRS])
-    for pair in (expected - found) + (found - expected):
-        yield f"{pair} is there {found[pair]} times, not {expected[pair]}"
+    orders = (json.loads(record.value)["id"] for record in committed_records(evidence, pipeline.ORDERS))
+    expected = ((order, payment) for order in orders for payment in payments[order.split("/")[0]])
+    found = ((value["order"], value["payment"]) for _, value in evidence.pipeline_results[PAIRS])
+    return differences(expected, found)
 
 
 def applicable(evidence: Any) -> list[Callable[[Any], Iterator[str]]]:

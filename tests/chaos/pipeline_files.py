@@ -33,12 +33,6 @@ def deploy(node_id: int) -> None:
         assert guarantee == GUARANTEE, f"{name} has the guarantee {guarantee}"
 
 
-def unfinished(node_id: int) -> list[str]:
-    statuses = [api(node_id, "GET", f"pipelines/{name}/status") for name in STEPS]
-    busy = [status for status in statuses if (status["state"], status["lag"]) != ("running", 0)]
-    return [f"{status['name']} is {status['state']} with lag {status['lag']}: {status['faults']}" for status in busy]
-
-
 def results() -> Results:
     with contextlib.closing(Reader(BOOTSTRAP, STEPS)) as reader:
         return {topic: [(key, value) for key, value, _ in records] for topic, records in reader.read_to_end().items()}

@@ -1,6 +1,7 @@
 """The two exactly-once processors: a rekey of the orders by user, and a count of each user's orders per window."""
 
 import json
+from collections.abc import Iterable
 
 from tests.chaos import pipeline, protection
 from tests.chaos.machines import HTTP_PORT, address
@@ -55,4 +56,14 @@ def busy_tasks(node_id):
         for name in (REKEY, COUNT)
         for task in api(node_id, "GET", f"processors/{name}/status")["tasks"]
         if (task["state"], task["lag"]) != ("running", 0)
+    ]
+
+
+def busy(node_id: int, collection: str, names: Iterable[str]) -> list[str]:
+    """Describes those that do not run or have a lag. `collection` is `pipelines` or `sinks`."""
+    statuses = [api(node_id, "GET", f"{collection}/{name}/status") for name in names]
+    return [
+        f"{status['name']} is {status['state']} with lag {status['lag']}: {status['faults'] + status['warnings']}"
+        for status in statuses
+        if (status["state"], status["lag"]) != ("running", 0)
     ]

@@ -1,12 +1,12 @@
 """The properties of the sinks of `--sinks`. Each is compared with the committed records of its topic. See checkers.py."""
 
-import collections
 import dataclasses
 import json
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.chaos import pipeline
+from tests.chaos.transaction_checkers import differences
 
 
 @dataclasses.dataclass
@@ -30,15 +30,10 @@ def _id(record: pipeline.Record) -> str:
     return json.loads(record.value)["id"]
 
 
-def _differences(expected: list[Any], found: list[Any]) -> Iterator[str]:
-    wanted, counted = collections.Counter(expected), collections.Counter(found)
-    return (f"{item} is there {counted[item]} times in place of {wanted[item]}" for item in wanted | counted if wanted[item] != counted[item])
-
-
 def the_receiver_gets_each_key_in_order(evidence: Any) -> Iterator[str]:
     expected = [(record.key, record.value) for _, record in _committed(evidence, pipeline.BY_USER)]
     found = evidence.delivered.requests
-    yield from _differences(expected, found)
+    yield from differences(expected, found)
     for key in {key for key, _ in expected}:
         if [pair for pair in expected if pair[0] == key] != [pair for pair in found if pair[0] == key]:
             yield f"the first deliveries of {key} differ from the order of its records"
@@ -46,7 +41,7 @@ def the_receiver_gets_each_key_in_order(evidence: Any) -> Iterator[str]:
 
 def the_table_has_each_record_once_and_in_order(evidence: Any) -> Iterator[str]:
     places = {_id(record): (partition, record.offset) for partition, record in _committed(evidence, pipeline.ORDERS)}
-    yield from _differences(list(places), evidence.delivered.rows)
+    yield from differences(list(places), evidence.delivered.rows)
 
     last: dict[int, int] = {}
     for partition, offset in (places[row] for row in evidence.delivered.rows if row in places):
@@ -57,7 +52,7 @@ def the_table_has_each_record_once_and_in_order(evidence: Any) -> Iterator[str]:
 
 def the_files_have_each_record_once(evidence: Any) -> Iterator[str]:
     expected = [(partition, record.offset, _id(record)) for partition, record in _committed(evidence, pipeline.ORDERS)]
-    return _differences(expected, evidence.delivered.lines)
+    return differences(expected, evidence.delivered.lines)
 
 
 def the_sinks_count_each_record_once(evidence: Any) -> Iterator[str]:

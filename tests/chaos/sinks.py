@@ -16,7 +16,7 @@ import duckdb
 from tests.chaos import pipeline
 from tests.chaos.history import Actor, History
 from tests.chaos.machines import SCRATCH, address, call
-from tests.chaos.processors import api
+from tests.chaos.processors import api, busy
 from tests.chaos.sink_checkers import Delivered
 from tests.cluster.steps.postgres import postgres
 from tests.cluster.steps.seaweedfs import seaweedfs
@@ -98,9 +98,7 @@ class Sinks(Actor):
         if not self._is_healed.is_set():
             return ["a fault goes on"]
 
-        statuses = [api(node_id, "GET", f"sinks/{name}/status") for name in SINKS]
-        busy = [status for status in statuses if (status["state"], status["lag"]) != ("running", 0)]
-        return [f"{status['name']} is {status['state']} with lag {status['lag']}: {status['faults'] + status['warnings']}" for status in busy]
+        return busy(node_id, "sinks", SINKS)
 
     def delivered(self, node_id: int) -> Delivered:
         folder = self._output / "files"

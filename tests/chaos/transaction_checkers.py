@@ -6,6 +6,8 @@ A transaction with an unknown outcome may be committed or aborted, but only as a
 import collections
 import itertools
 import json
+from collections.abc import Hashable, Iterable, Iterator
+from typing import Any
 
 from tests.chaos import pipeline
 
@@ -15,8 +17,18 @@ TIMEOUT_MARGIN_SECONDS = 30
 WRITTEN = (*pipeline.SOURCES, pipeline.COPIES)
 
 
-def _records(evidence, *topics):
+def committed_records(evidence: Any, *topics: str) -> Iterator[pipeline.Record]:
     return (record for (topic, _), log in evidence.committed.items() if topic in topics for record in log)
+
+
+def differences(expected: Iterable[Hashable], found: Iterable[Hashable]) -> Iterator[str]:
+    """Describes each item that is found too often or too rarely. The order does not matter."""
+    expected_counts = collections.Counter(expected)
+    found_counts = collections.Counter(found)
+
+    for item in expected_counts | found_counts:
+        if found_counts[item] != expected_counts[item]:
+            yield f"{item} is there {found_counts[item]} times in place of {expected_counts[item]}"
 
 
 def _field(record, name):
@@ -29,7 +41,7 @@ def _transaction_of(value):
 
 def _visible_sizes(evidence):
     """Transaction → the number of its different records in the final read."""
-    ids = {_field(record, "id") for record in _records(evidence, *WRITTEN)}
+    ids = {_field(record, "id") for record in committed_records(evidence, *WRITTEN)}
     return collections.Counter(it.split("/")[0] for it in ids)
 
 
@@ -83,7 +95,7 @@ def no_transaction_is_torn(evidence):
 
 
 def no_committed_record_is_repeated(evidence):
-    counts = collections.Counter(_field(record, "id") for record in _records(evidence, *WRITTEN))
+    counts = collections.Counter(_field(record, "id") for record in committed_records(evidence, *WRITTEN))
     return (f"{name} is there {count} times" for name, count in counts.items() if count > 1)
 
 
@@ -110,18 +122,17 @@ def each_payment_is_copied_once(evidence):
 
 
 def each_order_is_rekeyed_once(evidence):
-    expected = collections.Counter((_field(it, "user"), it.value) for it in _records(evidence, pipeline.ORDERS))
-    found = collections.Counter((it.key, it.value) for it in _records(evidence, pipeline.BY_USER))
-    for record in (expected - found) + (found - expected):
-        yield f"{record} is there {found[record]} times, not {expected[record]}"
+    expected = ((_field(order, "user"), order.value) for order in committed_records(evidence, pipeline.ORDERS))
+    found = ((order.key, order.value) for order in committed_records(evidence, pipeline.BY_USER))
+    return differences(expected, found)
 
 
 def counts_are_exact(evidence):
     """The results for a user and a window with n committed orders are 1, 2, … n."""
-    orders = (json.loads(it.value) for it in _records(evidence, pipeline.ORDERS))
+    orders = (json.loads(it.value) for it in committed_records(evidence, pipeline.ORDERS))
     expected = collections.Counter((it["user"], it["at"] - it["at"] % pipeline.WINDOW_MS) for it in orders)
     found = collections.defaultdict(list)
-    for record in _records(evidence, pipeline.COUNTS):
+    for record in committed_records(evidence, pipeline.COUNTS):
         found[record.key, record.window].append(record.value)
     for pane in {**expected, **found}:
         if found[pane] != [str(count) for count in range(1, expected[pane] + 1)]:
