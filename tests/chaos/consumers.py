@@ -107,20 +107,21 @@ class Member(Actor):
 
 
 class CommittedReader(Actor):
-    """Reads the topics of pipeline.py from their start, and passes (topic, partition, record) to `keep`.
+    """Reads the partitions in `keys` from their start, and passes (topic, partition, record) to `keep`.
 
     librdkafka can deadlock when a broker leaves while it validates offsets there (its issue 5476). A new client then
     continues at the same positions.
     """
 
-    def __init__(self, name, history, keep, bootstrap=BOOTSTRAP):
+    def __init__(self, name, history, keep, bootstrap=BOOTSTRAP, keys=pipeline.KEYS):
         super().__init__(name, history)
+        self.keys = keys
         # Topic → the number of records.
         self.counts = collections.Counter()
         # (topic, partition) → the last stable offset that the reader has reached most recently.
         self.ends = {}
         self._keep, self._servers = keep, bootstrap
-        self._positions = dict.fromkeys(pipeline.KEYS, 0)
+        self._positions = dict.fromkeys(keys, 0)
         self._connect()
 
     def missing_results(self):

@@ -3,6 +3,7 @@
 import contextlib
 import hashlib
 import itertools
+import json
 import random
 import struct
 import time
@@ -366,8 +367,7 @@ class Experiment:
             # If the results never became complete, the checkers can say which are missing.
             self._read_committed()
         if self.options.pipelines:
-            self._wait("the pipelines have no lag", lambda: processors.busy(self.survivors[0].id, "pipelines", pipeline_files.STEPS))
-            self._wait("the pipelines have right results", self._compare_pipelines)
+            self._drain_pipelines()
         if self.sinks:
             node_id = self.survivors[0].id
             self._wait("the sinks have no lag", lambda: self.sinks.unfinished(node_id))
@@ -420,9 +420,23 @@ class Experiment:
             committed = node.committed(GROUP, logs)
         return [f"{TOPIC}-{it}: {committed[it]} of {len(logs[it])}" for it in logs if committed[it] != len(logs[it])]
 
-    def _compare_pipelines(self) -> list[str]:
-        """The last update of an interval can follow the end of the lag."""
-        self.evidence.pipeline_results = pipeline_files.results()
+    def _drain_pipelines(self) -> None:
+        self._wait("the pipelines have no lag", lambda: processors.busy(self.survivors[0].id, "pipelines", pipeline_files.STEPS))
+
+        results: pipeline_checkers.Results = {topic: [] for topic in pipeline_files.STEPS}
+
+        def keep(topic: str, _partition: int, record: pipeline.Record) -> None:
+            results[topic].append((record.key, json.loads(record.value)))
+
+        reader = CommittedReader("results-reader", self.history, keep, keys=pipeline.keys_of(results))
+        reader.start()
+        # The last update of an interval can follow the end of the lag.
+        self._wait("the pipelines have right results", lambda: probes.unread(self.view, reader) or self._compare_pipelines(results))
+        self._stop([reader])
+
+    def _compare_pipelines(self, results: pipeline_checkers.Results) -> list[str]:
+        """Takes a copy, because the reader still adds to `results`."""
+        self.evidence.pipeline_results = {topic: list(records) for topic, records in results.items()}
         return [checker.__name__ for checker in pipeline_checkers.applicable(self.evidence) if any(checker(self.evidence))]
 
     def _compare_replicas(self):

@@ -8,15 +8,23 @@ An id is `WRITER:TRANSACTION/INDEX`.
 """
 
 import collections
+from collections.abc import Iterable
 
 ORDERS, PAYMENTS, COPIES, BY_USER, COUNTS = "orders", "payments", "copies", "orders-by-user", "counts"
 SOURCES = ORDERS, PAYMENTS
 # Topic → the topic that it has one record for each record of.
 DERIVED = {COPIES: PAYMENTS, BY_USER: ORDERS, COUNTS: BY_USER}
 PARTITIONS = 3
-KEYS = [(topic, partition) for topic in (*SOURCES, *DERIVED) for partition in range(PARTITIONS)]
 WINDOW_MS = 10_000
 WRITERS, COPIER = ("librdkafka", "v2-a", "v2-b"), "copier"
 
 # The key and the value are text. `window` is the start of a count's window.
 Record = collections.namedtuple("Record", "offset key value window", defaults=[None])
+
+
+def keys_of(topics: Iterable[str]) -> list[tuple[str, int]]:
+    """Lists each (topic, partition). A topic that a processor creates has as many partitions as its input."""
+    return [(topic, partition) for topic in topics for partition in range(PARTITIONS)]
+
+
+KEYS = keys_of((*SOURCES, *DERIVED))

@@ -1,13 +1,10 @@
 """The pipelines of `--pipelines`. Their records cross a repartition topic one by one, as partial results, and from two topics."""
 
-import contextlib
 from typing import Any
 
 from tests.chaos import pipeline
-from tests.chaos.machines import BOOTSTRAP
-from tests.chaos.pipeline_checkers import PAIRS, RUNNING_TOTALS, TOTALS, Results
+from tests.chaos.pipeline_checkers import PAIRS, RUNNING_TOTALS, TOTALS
 from tests.chaos.processors import GRACE_MS, GUARANTEE, api
-from tests.cluster.steps.pipelines import Reader
 
 TRANSACTION = 'value.id.split("/")[0]'
 COUNT = {"window": {"type": "global"}, "fields": {"orders": "count()"}}
@@ -31,8 +28,3 @@ def deploy(node_id: int) -> None:
         api(node_id, "PUT", f"pipelines/{name}", {"from": pipeline.ORDERS, "time": "value.at", "steps": steps, "to": name})
         guarantee = api(node_id, "GET", f"pipelines/{name}/status")["guarantee"]
         assert guarantee == GUARANTEE, f"{name} has the guarantee {guarantee}"
-
-
-def results() -> Results:
-    with contextlib.closing(Reader(BOOTSTRAP, STEPS)) as reader:
-        return {topic: [(key, value) for key, value, _ in records] for topic, records in reader.read_to_end().items()}

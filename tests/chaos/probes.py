@@ -10,7 +10,6 @@ import itertools
 import threading
 import time
 
-from tests.chaos import pipeline
 from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, READ_COMMITTED, RETRY_SECONDS, TOPIC, Connection, encode
 from tests.chaos.history import Actor
 from tests.chaos.machines import NODE_IDS
@@ -87,7 +86,7 @@ def read_logs(view, logs, topic=TOPIC):
 
 def unread(view, reader):
     found = []
-    for key in pipeline.KEYS:
+    for key in reader.keys:
         epoch, connection = view.connect(key)
         with connection:
             if reader.ends.get(key, 0) < (end := connection.latest(*key, epoch, READ_COMMITTED)):
