@@ -33,6 +33,8 @@ class Evidence:
     dead_letters: list | None = None
     # None without `--pipelines`, or if the run ended early.
     pipeline_results: pipeline_checkers.Results | None = None
+    # None without `--pipelines`, or if the run ended early.
+    pipeline_forms: pipeline_checkers.Forms | None = None
     # None without `--sinks`, or if the run ended early.
     delivered: sink_checkers.Delivered | None = None
     # None without `--backups`, or if the run ended early.

@@ -4,13 +4,15 @@ import collections
 import ctypes
 import logging
 import time
+from collections.abc import Callable
+from typing import Any
 
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from tests.chaos import pipeline
 from tests.chaos.connection import GROUP, PARTITIONS, TOPIC, decode
-from tests.chaos.history import Actor
+from tests.chaos.history import Actor, History
 from tests.chaos.machines import BOOTSTRAP
 
 COMMIT_SECONDS = 0.5
@@ -113,7 +115,17 @@ class CommittedReader(Actor):
     continues at the same positions.
     """
 
-    def __init__(self, name, history, keep, bootstrap=BOOTSTRAP, keys=pipeline.KEYS):
+    # What happens at a position that is out of range.
+    offset_reset = "error"
+
+    def __init__(
+        self,
+        name: str,
+        history: History,
+        keep: Callable[[str, int, Any], None],
+        bootstrap: str = BOOTSTRAP,
+        keys: list[tuple[str, int]] = pipeline.KEYS,
+    ) -> None:
         super().__init__(name, history)
         self.keys = keys
         # Topic → the number of records.
@@ -137,7 +149,7 @@ class CommittedReader(Actor):
             "isolation.level": "read_committed",
             "enable.auto.commit": False,
             "enable.partition.eof": True,
-            "auto.offset.reset": "error",
+            "auto.offset.reset": self.offset_reset,
             "check.crcs": True,
             "statistics.interval.ms": 1000,
             "stats_cb": self._heard,
@@ -159,9 +171,7 @@ class CommittedReader(Actor):
             return
         key = message.topic(), message.partition()
         if (error := message.error()) is None:
-            window = dict(message.headers() or ()).get("window.start")
-            texts = (part and part.decode() for part in (message.key(), message.value()))
-            self._keep(*key, pipeline.Record(message.offset(), *texts, window and int(window)))
+            self._keep(*key, self._decode(message))
             self._positions[key] = message.offset() + 1
             self.counts[message.topic()] += 1
         elif error.code() == KafkaError._PARTITION_EOF:
@@ -171,3 +181,8 @@ class CommittedReader(Actor):
 
     def finish(self):
         self._client.close()
+
+    def _decode(self, message: confluent_kafka.Message) -> Any:
+        window = dict(message.headers() or ()).get("window.start")
+        texts = (part and part.decode() for part in (message.key(), message.value()))
+        return pipeline.Record(message.offset(), *texts, window and int(window))

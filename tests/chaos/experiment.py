@@ -16,6 +16,7 @@ from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, TOPIC, Connectio
 from tests.chaos.consumers import CLIENT_SETTINGS, CommittedReader, Member
 from tests.chaos.history import History
 from tests.chaos.machines import CONTROLLER_PORT, NODE_IDS, Machine, address
+from tests.chaos.pipeline_reader import PipelineReader
 from tests.chaos.probes import COORDINATORS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from tests.chaos.producers import Producer
 from tests.harness import server as harness
@@ -83,6 +84,7 @@ class Experiment:
         self.writers, self.copier = writers.of_sources(history, view), writers.Copier(history, view)
         self.registrars = [registrations.Registrar(node_id, history) for node_id in NODE_IDS]
         self.members, self.reader = [], None
+        self.pipeline_reader = None
 
     @property
     def survivors(self):
@@ -105,7 +107,7 @@ class Experiment:
             if self.archive:
                 self._restore_after_disaster()
         finally:
-            for actor in filter(None, (*self.watchers, *self.clients, self.stranger, self.groups, self.sinks, self.archive)):
+            for actor in filter(None, (*self.watchers, *self.clients, self.pipeline_reader, self.stranger, self.groups, self.sinks, self.archive)):
                 actor.stopping = True
             for machine in self.machines:
                 machine.kill()
@@ -153,7 +155,7 @@ class Experiment:
         self._wait("the group has offsets", self._commit_start)
         self._wait("the processors are deployed", lambda: processors.deploy(NODE_IDS[0]))
         if self.options.pipelines:
-            self._wait("the pipelines are applied", lambda: pipeline_files.deploy(NODE_IDS[0]))
+            self._wait("the pipelines are applied", self._deploy_pipelines)
         if self.sinks:
             self._wait("the sinks are applied", lambda: self.sinks.deploy(NODE_IDS[0]))
             self.sinks.start()
@@ -183,6 +185,10 @@ class Experiment:
             found = [node.call("find_coordinator", 2, Key=GROUP, KeyType=it) for it in (GROUP_KEY, TRANSACTION_KEY)]
             return [it for it in found if it["ErrorCode"]]
 
+    def _deploy_pipelines(self) -> None:
+        topics = pipeline_files.deploy(NODE_IDS[0])
+        self.pipeline_reader = PipelineReader(self.history, topics.repartitions)
+
     def _commit_start(self):
         """With these offsets the members never need a reset, so they can treat one as an error."""
         with self._coordinator() as node:
@@ -199,6 +205,8 @@ class Experiment:
         self.reader = CommittedReader("reader", self.history, self._seen)
         for actor in self.clients:
             actor.start()
+        if self.pipeline_reader:
+            self.pipeline_reader.start()
         if self.groups:
             self.groups.start()
             self.replicated += groups.REPLICATED
@@ -275,6 +283,7 @@ class Experiment:
         commits = sum(member.commits for member in self.members)
         progress = dict(self.groups.progress) if self.groups else {}
         counts = {topic: self.reader.counts[topic] for topic in pipeline.DERIVED}
+        results = {name: self.pipeline_reader.counts[name] for name in pipeline_files.STEPS} if self.pipeline_reader else {}
         self._wait("all replicas are in sync", self._lagging)
         self.inspector.calm_since = in_sync_at = time.monotonic()
         healed_at = self.view.healed_at
@@ -284,6 +293,8 @@ class Experiment:
         self._wait("the other groups continue", lambda: [it for it in progress if self.groups.progress[it] == progress[it]])
         self._wait("new transactions commit", lambda: [it.name for it in self.writers if it.committed_from < healed_at])
         self._wait("results continue", lambda: [it for it in counts if self.reader.counts[it] == counts[it]])
+        # Each committed transaction has an order and a payment. It gives a result in every pipeline, and no window has to close first.
+        self._wait("the pipelines continue", lambda: [name for name in results if self.pipeline_reader.counts[name] == results[name]])
         # Without this wait, the next fault would excuse a transaction that hangs.
         self._wait("no transaction is overdue", lambda: self.inspector.open_transactions(in_sync_at, only_overdue=True))
         return in_sync_at - healed_at
@@ -432,7 +443,8 @@ class Experiment:
         reader.start()
         # The last update of an interval can follow the end of the lag.
         self._wait("the pipelines have right results", lambda: probes.unread(self.view, reader) or self._compare_pipelines(results))
-        self._stop([reader])
+        self._stop([reader, self.pipeline_reader])
+        self.evidence.pipeline_forms = self.pipeline_reader.forms
 
     def _compare_pipelines(self, results: pipeline_checkers.Results) -> list[str]:
         """Takes a copy, because the reader still adds to `results`."""

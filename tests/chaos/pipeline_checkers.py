@@ -1,6 +1,7 @@
-"""The properties of the pipelines of `--pipelines`. Each is compared with the committed input. See checkers.py."""
+"""The properties of the pipelines of `--pipelines`. Their results are compared with the committed input. See checkers.py."""
 
 import collections
+import enum
 import itertools
 import json
 from collections.abc import Callable, Iterator
@@ -14,6 +15,18 @@ TOTALS = "totals"
 PAIRS = "pairs"
 # Topic → the key and the value of each committed record.
 Results = dict[str, list[tuple[str, dict[str, Any]]]]
+
+
+class Form(enum.Enum):
+    """What a record in a repartition topic is."""
+
+    WHOLE_RECORD = enum.auto()
+    PARTIAL_RESULT = enum.auto()
+    PROGRESS = enum.auto()
+
+
+# Pipeline → the number of committed records of each form that were seen in its repartition topic.
+Forms = dict[str, collections.Counter[Form]]
 
 
 def _counts(evidence: Any, topic: str) -> Iterator[tuple[str, int, list[int]]]:
@@ -51,7 +64,28 @@ def each_order_meets_each_payment_of_its_transaction_once(evidence: Any) -> Iter
     return differences(expected, found)
 
 
+def totals_are_sent_as_partial_results(evidence: Any) -> Iterator[str]:
+    """A pipeline that sends partial results may still send some records whole."""
+    forms = evidence.pipeline_forms[TOTALS]
+    if forms[Form.PARTIAL_RESULT] <= forms[Form.WHOLE_RECORD]:
+        yield describe_forms(TOTALS, forms)
+
+
+def running_totals_and_pairs_are_sent_as_whole_records(evidence: Any) -> Iterator[str]:
+    for name in (RUNNING_TOTALS, PAIRS):
+        forms = evidence.pipeline_forms[name]
+        if forms[Form.PARTIAL_RESULT] or not forms[Form.WHOLE_RECORD]:
+            yield describe_forms(name, forms)
+
+
+def describe_forms(name: str, forms: collections.Counter[Form]) -> str:
+    return f"the repartition topic of {name} had {forms[Form.WHOLE_RECORD]} whole records and {forms[Form.PARTIAL_RESULT]} partial results"
+
+
 def applicable(evidence: Any) -> list[Callable[[Any], Iterator[str]]]:
-    if evidence.pipeline_results is None or evidence.committed is None:
-        return []
-    return [running_totals_count_each_order_once, totals_rise_to_the_number_of_orders, each_order_meets_each_payment_of_its_transaction_once]
+    found: list[Callable[[Any], Iterator[str]]] = []
+    if evidence.pipeline_forms is not None:
+        found += [totals_are_sent_as_partial_results, running_totals_and_pairs_are_sent_as_whole_records]
+    if evidence.pipeline_results is not None and evidence.committed is not None:
+        found += [running_totals_count_each_order_once, totals_rise_to_the_number_of_orders, each_order_meets_each_payment_of_its_transaction_once]
+    return found

@@ -1,5 +1,6 @@
 """The pipelines of `--pipelines`. Their records cross a repartition topic one by one, as partial results, and from two topics."""
 
+import dataclasses
 from typing import Any
 
 from tests.chaos import pipeline
@@ -22,9 +23,23 @@ STEPS: dict[str, list[dict[str, Any]]] = {
 }
 
 
-def deploy(node_id: int) -> None:
+@dataclasses.dataclass
+class InternalTopics:
+    # Repartition topic → its pipeline.
+    repartitions: dict[str, str] = dataclasses.field(default_factory=dict)
+
+
+def deploy(node_id: int) -> InternalTopics:
     """Repeating it changes nothing."""
+    topics = InternalTopics()
     for name, steps in STEPS.items():
         api(node_id, "PUT", f"pipelines/{name}", {"from": pipeline.ORDERS, "time": "value.at", "steps": steps, "to": name})
-        guarantee = api(node_id, "GET", f"pipelines/{name}/status")["guarantee"]
-        assert guarantee == GUARANTEE, f"{name} has the guarantee {guarantee}"
+        status = api(node_id, "GET", f"pipelines/{name}/status")
+        assert status["guarantee"] == GUARANTEE, f"{name} has the guarantee {status['guarantee']}"
+
+        for processor in status["processors"]:
+            if processor["input"] not in pipeline.SOURCES:
+                topics.repartitions[processor["input"]] = name
+
+    assert list(topics.repartitions.values()) == list(STEPS), f"not each pipeline has one repartition topic: {topics}"
+    return topics

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterable
+from typing import Any
 
 from tests.chaos import pipeline, protection
 from tests.chaos.machines import HTTP_PORT, address
@@ -17,7 +18,7 @@ GUARANTEE = "exactly_once"
 GRACE_MS = 365 * 86_400_000
 
 
-def api(node_id, method, path, body=None, seconds=RESPONSE_SECONDS):
+def api(node_id: int, method: str, path: str, body: object = None, seconds: float = RESPONSE_SECONDS) -> Any:
     """Returns the parsed response. An error status raises ConnectionError, so that the caller tries again.
 
     A relative path is below /api/v1.

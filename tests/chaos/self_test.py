@@ -3,7 +3,9 @@
 Manual use: tests/python tests/chaos/self_test.py
 """
 
+import collections
 import json
+from collections.abc import Callable
 
 from tests.chaos import backup_checkers as backups
 from tests.chaos import checkers, pipeline
@@ -12,6 +14,7 @@ from tests.chaos import pipeline_checkers as pipelines
 from tests.chaos import sink_checkers as sinks
 from tests.chaos import transaction_checkers as transactions
 from tests.chaos.pipeline import BY_USER, COPIES, COUNTS, ORDERS, PAYMENTS, Record
+from tests.chaos.pipeline_checkers import Form
 
 POINT_MS = 1000
 
@@ -110,6 +113,7 @@ def correct_cluster():
     versions = {node_id: [("s", 1, 1, "a"), ("s", 2, 2, "b")] for node_id in (1, 2)}
     evidence = checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions, ["a:1"])
     evidence.pipeline_results = correct_pipelines()
+    evidence.pipeline_forms = correct_forms()
     evidence.delivered = correct_sinks(committed)
     return evidence
 
@@ -142,6 +146,18 @@ def correct_pipelines():
         pipelines.TOTALS: [("ada", {"orders": count}) for count in (1, 3)],
         pipelines.PAIRS: [("w", {"order": order, "payment": payment}) for order, payment in pairs],
     }
+
+
+def forms(whole: int, partial: int) -> collections.Counter[Form]:
+    return collections.Counter({Form.WHOLE_RECORD: whole, Form.PARTIAL_RESULT: partial, Form.PROGRESS: 9})
+
+
+def correct_forms() -> pipelines.Forms:
+    return {pipelines.RUNNING_TOTALS: forms(3, 0), pipelines.TOTALS: forms(1, 2), pipelines.PAIRS: forms(5, 0)}
+
+
+def sending(name: str, whole: int, partial: int) -> Callable[[checkers.Evidence], None]:
+    return lambda evidence: evidence.pipeline_forms.update({name: forms(whole, partial)})
 
 
 def losing(topic, index):
@@ -264,6 +280,11 @@ DAMAGE = [
     (pipelines.totals_rise_to_the_number_of_orders, repeating_last(pipelines.TOTALS)),
     (pipelines.each_order_meets_each_payment_of_its_transaction_once, losing(pipelines.PAIRS, 0)),
     (pipelines.each_order_meets_each_payment_of_its_transaction_once, repeating_last(pipelines.PAIRS)),
+    (pipelines.totals_are_sent_as_partial_results, sending(pipelines.TOTALS, whole=2, partial=1)),
+    (pipelines.totals_are_sent_as_partial_results, sending(pipelines.TOTALS, whole=0, partial=0)),
+    (pipelines.running_totals_and_pairs_are_sent_as_whole_records, sending(pipelines.RUNNING_TOTALS, whole=2, partial=1)),
+    (pipelines.running_totals_and_pairs_are_sent_as_whole_records, sending(pipelines.RUNNING_TOTALS, whole=0, partial=0)),
+    (pipelines.running_totals_and_pairs_are_sent_as_whole_records, sending(pipelines.PAIRS, whole=4, partial=1)),
     (sinks.the_receiver_gets_each_key_in_order, lambda evidence: evidence.delivered.requests.reverse()),
     (sinks.the_receiver_gets_each_key_in_order, lambda evidence: evidence.delivered.requests.append(("bob", "aborted"))),
     (sinks.the_table_has_each_record_once_and_in_order, lambda evidence: evidence.delivered.rows.pop()),
