@@ -1,16 +1,14 @@
 """One run: forms the cluster, injects faults under load, and collects the evidence for the checkers."""
 
 import contextlib
-import hashlib
 import itertools
 import json
 import random
-import struct
 import time
 
 from tests.chaos import (
     backup_checkers, backups, checkers, copies, faults, groups, pipeline, pipeline_checkers, pipeline_files, probes, processors, protection,
-    registrations, sinks, writers,
+    registrations, replicas, sinks, writers,
 )  # fmt: skip
 from tests.chaos.connection import FAILURES, GROUP, PARTITIONS, TOPIC, Connection, accepted
 from tests.chaos.consumers import CLIENT_SETTINGS, CommittedReader, Member
@@ -188,6 +186,7 @@ class Experiment:
     def _deploy_pipelines(self) -> None:
         topics = pipeline_files.deploy(NODE_IDS[0])
         self.pipeline_reader = PipelineReader(self.history, topics.repartitions)
+        self.replicated += pipeline.keys_of([*pipeline_files.STEPS, *topics.repartitions, *topics.changelogs])
 
     def _commit_start(self):
         """With these offsets the members never need a reset, so they can treat one as an error."""
@@ -453,34 +452,7 @@ class Experiment:
 
     def _compare_replicas(self):
         self.evidence.replicas = {
-            name: kept_digests({machine.id: machine.log_directory / name for machine in self.survivors})
+            name: replicas.comparable_digests({machine.id: machine.log_directory / name for machine in self.survivors})
             for name in (checkers.METADATA_LOG, *(f"{topic}-{partition}" for topic, partition in self.replicated))
         }
         return list(checkers.replicas_are_identical(self.evidence))
-
-
-def kept_digests(directories):
-    """Leaves out what all replicas have deleted. The share coordinator trims its log, and a replica that was behind lacks those bytes."""
-    start = min(map(log_start_offset, directories.values()))
-    return {
-        node_id: {offset: digest for offset, digest in batch_digests(directory).items() if offset >= start}
-        for node_id, directory in directories.items()
-    }
-
-
-def log_start_offset(directory):
-    checkpoint = directory.with_name("log-start-offset-checkpoint")
-    entries = map(str.split, checkpoint.read_text().splitlines()[2:] if checkpoint.exists() else [])
-    return next((int(offset) for topic, partition, offset in entries if f"{topic}-{partition}" == directory.name), 0)
-
-
-def batch_digests(directory):
-    """Base offset → digest. Covers every byte of the segments, but not where each replica rolled them."""
-    digests = {}
-    for path in sorted(directory.glob("*.log")):
-        data = memoryview(path.read_bytes())
-        while data:
-            offset, length = struct.unpack(">qI", bytes(data[:12]).ljust(12))
-            digests[offset] = digests.get(offset, "") + hashlib.blake2b(data[: 12 + length], digest_size=8).hexdigest()
-            data = data[12 + length :]
-    return digests

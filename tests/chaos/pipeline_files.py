@@ -27,6 +27,7 @@ STEPS: dict[str, list[dict[str, Any]]] = {
 class InternalTopics:
     # Repartition topic → its pipeline.
     repartitions: dict[str, str] = dataclasses.field(default_factory=dict)
+    changelogs: list[str] = dataclasses.field(default_factory=list)
 
 
 def deploy(node_id: int) -> InternalTopics:
@@ -38,6 +39,7 @@ def deploy(node_id: int) -> InternalTopics:
         assert status["guarantee"] == GUARANTEE, f"{name} has the guarantee {status['guarantee']}"
 
         for processor in status["processors"]:
+            topics.changelogs.append(f"{processor['name']}-changelog")
             if processor["input"] not in pipeline.SOURCES:
                 topics.repartitions[processor["input"]] = name
 

@@ -5,10 +5,12 @@ Manual use: tests/python tests/chaos/self_test.py
 
 import collections
 import json
+import pathlib
+import tempfile
 from collections.abc import Callable
 
 from tests.chaos import backup_checkers as backups
-from tests.chaos import checkers, pipeline
+from tests.chaos import checkers, pipeline, replicas
 from tests.chaos import group_checkers as groups
 from tests.chaos import pipeline_checkers as pipelines
 from tests.chaos import sink_checkers as sinks
@@ -102,7 +104,7 @@ def correct_cluster():
     events += [latest(1, confirmed=True, asked=1), latest(1)]
     events += [event("unsure", 1, group="g"), event("commit", 2, group="g"), stored(2, True), stored(1, True)]
     events += [event("commit", 3, group="g"), stored(3, True), event("commit", 4, group="g"), stored(3)]
-    replicas = {
+    digests = {
         "t-0": {1: {0: "p", 2: "q"}, 2: {0: "p", 2: "q"}},
         checkers.METADATA_LOG: {1: {0: "p", 1: "q"}, 2: {1: "q", 2: "r"}},
     }
@@ -111,11 +113,42 @@ def correct_cluster():
     output = {1: ["INFO ready"]}
     events.append(registered(1, 1, "a"))
     versions = {node_id: [("s", 1, 1, "a"), ("s", 2, 2, "b")] for node_id in (1, 2)}
-    evidence = checkers.Evidence(events + more, {0: log}, replicas, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions, ["a:1"])
+    evidence = checkers.Evidence(events + more, {0: log}, digests, output, {1: []}, [("kill", 4.9)], 5, committed, [], versions, ["a:1"])
     evidence.pipeline_results = correct_pipelines()
     evidence.pipeline_forms = correct_forms()
     evidence.delivered = correct_sinks(committed)
     return evidence
+
+
+def batch(offset: int, content: bytes, leader_epoch: int = 1) -> bytes:
+    length = replicas.BATCH_HEAD.size - replicas.LENGTH_END_BYTES + len(content)
+    return replicas.BATCH_HEAD.pack(offset, length, leader_epoch) + content
+
+
+def digests_beside(batches: list[bytes], log_start_offset: int = 0, cleaned_to_offset: int = 0) -> dict[int, dict[int, str]]:
+    """Writes and reads two replicas. The first has the batches a, b and c, and is not compacted. The second has `batches`."""
+    logs = {1: [batch(0, b"a"), batch(1, b"b"), batch(2, b"c")], 2: batches}
+
+    with tempfile.TemporaryDirectory() as folder:
+        directories = {node_id: pathlib.Path(folder, str(node_id), "t-0") for node_id in logs}
+        for node_id, directory in directories.items():
+            directory.mkdir(parents=True)
+            (directory / "0.log").write_bytes(b"".join(logs[node_id]))
+            directory.with_name(replicas.LOG_START_CHECKPOINT).write_text(f"0\n1\nt 0 {log_start_offset}\n")
+        directories[2].with_name(replicas.CLEANER_CHECKPOINT).write_text(f"0\n1\nt 0 {cleaned_to_offset}\n")
+
+        return replicas.comparable_digests(directories)
+
+
+CORRECT_REPLICAS = {
+    "was-behind-0": digests_beside([batch(2, b"c")], log_start_offset=3),
+    "has-a-former-leaders-batch-0": digests_beside([batch(0, b"a"), batch(1, b"x", leader_epoch=0), batch(2, b"c")], log_start_offset=2),
+    "compacted-0": digests_beside([batch(1, b""), batch(2, b"c")], cleaned_to_offset=2),
+}
+
+
+def replicating(batches: list[bytes], **offsets: int) -> Callable[[checkers.Evidence], None]:
+    return lambda evidence: evidence.replicas.update({"t-1": digests_beside(batches, **offsets)})
 
 
 def correct():
@@ -123,6 +156,7 @@ def correct():
     copies = [correct_copy() for _ in range(backups.POINTS + 1)]
     requests = [("GET", "/backups/chaos/owner"), ("PUT", "/copies/1/owner")]
     evidence.backups = backups.Backups(copies, [(0, "verified")], requests, is_finished=True)
+    evidence.replicas |= CORRECT_REPLICAS
     return evidence
 
 
@@ -228,6 +262,12 @@ DAMAGE = [
     (checkers.replicas_are_identical, lambda it: it.replicas["t-0"][2].pop(2)),
     (checkers.replicas_are_identical, lambda it: it.replicas.update({"t-1": {1: {}, 2: {}}})),
     (checkers.replicas_are_identical, lambda it: it.replicas[checkers.METADATA_LOG][2].update({1: "other"})),
+    (checkers.replicas_are_identical, replicating([batch(1, b"x"), batch(2, b"c")], log_start_offset=3)),
+    (checkers.replicas_are_identical, replicating([batch(2, b"c")], log_start_offset=1)),
+    (checkers.replicas_are_identical, replicating([batch(1, b"b", leader_epoch=0), batch(2, b"c")], log_start_offset=1)),
+    (checkers.replicas_are_identical, replicating([], log_start_offset=3)),
+    (checkers.replicas_are_identical, replicating([batch(2, b"x")], cleaned_to_offset=2)),
+    (checkers.replicas_are_identical, replicating([batch(2, b"c")], cleaned_to_offset=1)),
     (checkers.no_id_has_two_schemas, adding(registered(3, 1, "c"))),
     (checkers.no_id_has_two_schemas, lambda it: it.versions[2].append(("t", 1, 2, "c"))),
     (checkers.no_schema_version_is_lost, adding(registered(2, 3, "c"))),
