@@ -9,7 +9,7 @@ use client::admin::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 use client::{CallContext, Client};
 use deployment::placement::Placement;
 use model::causes::describe;
-use model::{TopicId, TopicName};
+use model::{ErrorCode, TopicId, TopicName};
 use tracing::{info, warn};
 
 use crate::deployments::Deployments;
@@ -67,8 +67,8 @@ async fn limit_unchecked(
             warn!(
                 %topic,
                 error = describe(&error),
-                "cannot limit the segments of the changelog, so it is compacted late; set its segment.bytes, or grant AlterConfigs \
-                 on it and restart"
+                "cannot limit the segments of the changelog, so it is compacted late; {}",
+                remedy(error.code())
             );
         }
         checked().insert(key);
@@ -87,6 +87,15 @@ async fn limit_topic(client: &Client, context: &CallContext, topic: &TopicName) 
         info!(%topic, "limited the segments of the changelog");
     }
     Ok(())
+}
+
+fn remedy(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::TopicAuthorizationFailed => {
+            "set its segment.bytes, or grant DescribeConfigs and AlterConfigs on it and restart"
+        }
+        _ => "set its segment.bytes",
+    }
 }
 
 /// A value that the topic has of its own is the operator's choice.
