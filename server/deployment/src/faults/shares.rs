@@ -29,27 +29,24 @@ enum Threshold {
     /// The loss is only ever a warning.
     Never,
     Any,
-    /// The same for a count of results, which is no share of the records.
-    AnyResult,
     /// For results that are wrong, not merely missing. One record is enough.
     OnePercent,
     High,
     NearlyAll,
 }
 
-impl Threshold {
-    /// Such as "3 of the last 100 records".
-    fn amount(self, count: u64, which: &str, total: u64) -> String {
-        match self {
-            Threshold::AnyResult => format!("{count} of the results for {which}{total} records"),
-            _ => format!("{count} of {which}{total} records"),
-        }
-    }
+/// What a rule counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unit {
+    Records,
+    /// One result can stand for any number of records, so their count is no share of the records.
+    Results,
 }
 
 struct Rule {
     allowance: Allowance,
     threshold: Threshold,
+    unit: Unit,
     code: FaultCode,
     condition: &'static str,
     /// Continues a sentence that begins with the share.
@@ -58,6 +55,24 @@ struct Rule {
 }
 
 impl Rule {
+    /// Such as "3 of the last 100 records". `which` comes before the number of all records.
+    fn amount(&self, Share { count, total }: Share, which: &str) -> String {
+        // A window can lose its result long after its records were read.
+        let total = total.max(count);
+        match self.unit {
+            Unit::Records => format!("{count} of {which}{total} records"),
+            Unit::Results => format!("{count} of the results for {which}{total} records"),
+        }
+    }
+
+    fn amount_with_percent(&self, share: Share, which: &str) -> String {
+        let amount = self.amount(share, which);
+        match share.percent() {
+            percent @ 1.. if self.unit == Unit::Records => format!("{amount} ({percent}%)"),
+            _ => amount,
+        }
+    }
+
     fn fault(&self, share: &str) -> Fault {
         incomplete(self.code, self.condition, format!("{share} {}", self.what), self.remedy)
     }
@@ -114,9 +129,9 @@ impl ProcessorStatus {
             .rejected()
             .is_none()
             .then(|| (self.rejected_records(), Share { count, total }));
-        let describe = |(rule, Share { count, total }): (Rule, Share)| {
-            let share = rule.threshold.amount(count, "all ", total.max(count));
-            (rule.allowance, (count > 0).then(|| rule.fault(&share)))
+        let describe = |(rule, share): (Rule, Share)| {
+            let fault = (share.count > 0).then(|| rule.fault(&rule.amount(share, "all ")));
+            (rule.allowance, fault)
         };
         losses.chain(rejected).map(describe).collect()
     }
@@ -132,7 +147,7 @@ impl ProcessorStatus {
     fn loss(&self, kind: &[Loss], which: &str, of: impl Fn(Loss, &TaskStatus) -> Share) -> Option<Fault> {
         kind.iter().find_map(|loss| {
             let rule = self.rule(*loss);
-            Some(rule.fault(&self.share(rule.threshold, which, |task| of(*loss, task))?))
+            Some(rule.fault(&self.share(&rule, which, |task| of(*loss, task))?))
         })
     }
 
@@ -183,6 +198,7 @@ impl ProcessorStatus {
             Loss::Missed => Rule {
                 allowance: Allowance::Unmatched,
                 threshold: Threshold::NearlyAll,
+                unit: Unit::Records,
                 code: FaultCode::UnmatchedRecords,
                 condition: MISSES_LOOKUPS,
                 what: "found no row in the table of a lookup.".to_owned(),
@@ -195,32 +211,34 @@ impl ProcessorStatus {
     }
 
     pub(super) fn without_value(&self) -> Option<Fault> {
-        let share = self.share(Threshold::NearlyAll, "the last ", |task| filtered(task.tally.recent()));
-        self.valueless(&share?)
+        let rule = self.valueless()?;
+        let share = self.share(&rule, "the last ", |task| filtered(task.tally.recent()))?;
+        Some(rule.fault(&share))
     }
 
     pub(super) fn few_without_value(&self) -> Option<Fault> {
-        let Share { count, total } = filtered(self.records());
-        let is_few = count > 0 && self.without_value().is_none();
-        self.valueless(&format!("{count} of all {total} records"))
-            .filter(|_| is_few)
+        let rule = self.valueless()?;
+        let share = filtered(self.records());
+        let is_few = share.count > 0 && self.without_value().is_none();
+        is_few.then(|| rule.fault(&rule.amount(share, "all ")))
     }
 
     /// Only a transform and the steps of a pipeline filter on purpose.
-    fn valueless(&self, share: &str) -> Option<Fault> {
-        (self.operation().kind() != Kind::Transform && self.deployed.deployment.stage.is_none()).then(|| {
-            incomplete(
-                FaultCode::ValuelessRecords,
-                "gets records without a value",
-                format!("{share} had a null value and were skipped."),
-                "Write the records with a value. An empty one is enough.",
-            )
+    fn valueless(&self) -> Option<Rule> {
+        (self.operation().kind() != Kind::Transform && self.deployed.deployment.stage.is_none()).then(|| Rule {
+            allowance: Allowance::WithoutValue,
+            threshold: Threshold::NearlyAll,
+            unit: Unit::Records,
+            code: FaultCode::ValuelessRecords,
+            condition: "gets records without a value",
+            what: "had a null value and were skipped.".to_owned(),
+            remedy: "Write the records with a value. An empty one is enough.",
         })
     }
 
     /// The dead letters stay in sight until they are redriven, so only a recent share counts.
     pub(super) fn rejected(&self) -> Option<Fault> {
-        let share = self.share(self.rejected_records().threshold, "the last ", |task| {
+        let share = self.share(&self.rejected_records(), "the last ", |task| {
             let (count, total) = (task.tally.recent().rejected, task.tally.recent().read());
             Share { count, total }
         });
@@ -244,6 +262,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::Rejected,
             threshold: Threshold::High,
+            unit: Unit::Records,
             code: FaultCode::RejectedRecords,
             condition: "has rejected records",
             what: format!("went to {}.{reason}", self.deployed.name.dead_letter_topic()),
@@ -267,6 +286,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::Late,
             threshold: Threshold::High,
+            unit: Unit::Records,
             code: FaultCode::LateRecords,
             condition: "gets records too late",
             what: format!(
@@ -309,6 +329,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::Unmatched,
             threshold,
+            unit: Unit::Records,
             code: FaultCode::UnmatchedRecords,
             condition,
             what: match join {
@@ -361,6 +382,7 @@ impl ProcessorStatus {
                 TimeSource::Record if goes_by_offset => Threshold::Never,
                 _ => Threshold::OnePercent,
             },
+            unit: Unit::Records,
             code: FaultCode::MisorderedRecords,
             condition: "gets records out of order",
             what: format!("{what}{}", self.disorder()),
@@ -385,6 +407,7 @@ impl ProcessorStatus {
         Rule {
             allowance: Allowance::WithoutKey,
             threshold: Threshold::High,
+            unit: Unit::Records,
             code: FaultCode::KeylessRecords,
             condition: "gets records without a key",
             what,
@@ -397,7 +420,8 @@ impl ProcessorStatus {
         let topic = self.deployed.name.dead_letter_topic();
         Rule {
             allowance: Allowance::Rejected,
-            threshold: Threshold::AnyResult,
+            threshold: Threshold::Any,
+            unit: Unit::Results,
             code: FaultCode::RejectedResults,
             condition: "has lost results",
             what: format!("could not be computed or written, and went to {topic}."),
@@ -405,25 +429,20 @@ impl ProcessorStatus {
         }
     }
 
-    /// Describes a share that is a fault, in all tasks together or in one. `which` comes before the number of all records.
-    fn share(&self, threshold: Threshold, which: &str, of: impl Fn(&TaskStatus) -> Share) -> Option<String> {
+    /// Describes a share that is a fault, in all tasks together or in one.
+    fn share(&self, rule: &Rule, which: &str, of: impl Fn(&TaskStatus) -> Share) -> Option<String> {
         let describe = |share: Share, is_whole: bool| {
-            // A window can lose its result long after its records were read.
-            let (count, total, percent) = (share.count, share.total.max(share.count), share.percent());
+            let count = share.count;
+            let percent = share.percent();
             let is_enough = count >= RECORDS_MIN || (is_whole && count >= MAJORITY_RECORDS_MIN && percent > 50);
-            let is_fault = match threshold {
+            let is_fault = match rule.threshold {
                 Threshold::Never => false,
-                Threshold::Any | Threshold::AnyResult => count > 0,
+                Threshold::Any => count > 0,
                 Threshold::OnePercent => percent >= 1 && (is_whole || is_enough),
                 Threshold::High => percent >= HIGH_PERCENT && is_enough,
                 Threshold::NearlyAll => percent >= NEARLY_ALL_PERCENT && is_enough,
             };
-            let percent = if percent > 0 && threshold != Threshold::AnyResult {
-                format!(" ({percent}%)")
-            } else {
-                String::new()
-            };
-            is_fault.then(|| threshold.amount(count, which, total) + &percent)
+            is_fault.then(|| rule.amount_with_percent(share, which))
         };
         let in_task = |task: &TaskStatus| {
             Some(format!(
