@@ -173,6 +173,45 @@ def partial_results_cross_the_repartition_topic_through_an_edit_and_a_kill(clust
     equal([3600, 3600, 3600, 1, 1], [step["received"] for step in status["steps"]], "received")
 
 
+VISITS = """
+topics:
+  visits: { partitions: 6 }
+pipelines:
+  visitors:
+    from: visits
+    steps:
+      - key: value.place
+      - aggregate: { window: { type: global }, fields: { visits: count() } }
+    to: visitors
+"""
+ZONES = range(40)
+
+
+def visits(*names):
+    """One for each zone, with the fields of its place in the order of `names`."""
+    places = [{name: {"zone": zone, "city": "Oslo"}[name] for name in names} for zone in ZONES]
+    return [Record("visits", place["zone"] % 6, None, {"place": place}) for place in places]
+
+
+def visitors(*counts):
+    return Expected([(f'{{"zone":{zone},"city":"Oslo"}}', {"visits": count}) for zone in ZONES for count in counts])
+
+
+@scenario
+def key_that_is_an_object_has_one_state_in_any_order_of_its_fields(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    pipelines.apply(VISITS)
+    pipelines.writer.write(visits("zone", "city"))
+    pipelines.expect(["visitors"], {"visitors": visitors(1)})
+
+    pipelines.apply(VISITS.replace("- key:", "- filter: has(value.place)\n      - key:"))
+    cluster[1].kill()
+    cluster[1].start()
+    pipelines.writer.write(visits("city", "zone"))
+    status = pipelines.expect(["visitors"], {"visitors": visitors(1, 2)})["visitors"]
+    equal([], status["faults"], "the faults")
+
+
 CLICKS = """
 pipelines:
   NAME:

@@ -10,10 +10,13 @@ import re
 import tarfile
 import threading
 
+from tests.cluster.pipeline_results import ONE_NODE
+from tests.cluster.pipelines import visitors, visits
 from tests.cluster.steps.errors import Error, Refused
 from tests.cluster.steps.group import TRANSACTION_KEY, coordinator_of
 from tests.cluster.steps.load import LibrdkafkaLoad
 from tests.cluster.steps.operator import CommandLine
+from tests.cluster.steps.pipelines import Pipelines
 from tests.cluster.steps.producers import JavaProducer, both_clients
 from tests.cluster.steps.scenario import contains, equal, extended_scenario
 from tests.cluster.steps.topic import all_topics, batch, new_producer_id
@@ -245,6 +248,13 @@ COUNTS = {
 }
 
 
+VISITORS = {
+    "from": "visits",
+    "steps": [{"key": "value.place"}, {"aggregate": {"window": {"type": "global"}, "fields": {"visits": "count()"}}}],
+    "to": "visitors",
+}
+
+
 def sent_by_source(plan):
     return plan["stages"][0]["sends"]
 
@@ -279,6 +289,27 @@ def plugin_features_wait_for_the_last_broker(cluster, _admin):
         first.api(*request)
 
 
+def released_state_of_object_keys_moves_only_at_a_replay(cluster, _admin):
+    (node,) = map(use_release, cluster.define(combined=1, settings=ONE_NODE))
+    cluster.start()
+    pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: node)
+    node.api("POST", "topics", {"name": "visits", "partitions": 6})
+    pipelines.api("PUT", "pipelines/visitors", VISITORS)
+    pipelines.writer.write(visits("zone", "city"))
+    pipelines.expect(["visitors"], {"visitors": visitors(1)})
+
+    upgrade(node)
+    edited = VISITORS | {"steps": [{"filter": "has(value.place)"}, *VISITORS["steps"]]}
+    pipelines.api("PUT", "pipelines/visitors", edited)
+    pipelines.writer.write(visits("zone", "city"))
+    pipelines.expect(["visitors"], {"visitors": visitors(1, 2)})
+
+    pipelines.api("POST", "pipelines/visitors/replay")
+    pipelines.expect(["visitors"], {"visitors": visitors(1, 2, 1, 2)})
+    pipelines.writer.write(visits("city", "zone"))
+    pipelines.expect(["visitors"], {"visitors": visitors(1, 2, 1, 2, 3)})
+
+
 def plugin_features_wait_for_the_last_worker(cluster, _admin):
     with apache_kafka(cluster, {"group.initial.rebalance.delay.ms": 0}) as kafka:
         # The old worker leads the group, so the new one's identity passes through it.
@@ -297,5 +328,6 @@ def plugin_features_wait_for_the_last_worker(cluster, _admin):
 if OLD_BINARY:
     extended_scenario(plugin_features_wait_for_the_last_broker)
     extended_scenario(plugin_features_wait_for_the_last_worker)
+    extended_scenario(released_state_of_object_keys_moves_only_at_a_replay)
     extended_scenario(transactions_begin_with_the_last_upgrade)
     extended_scenario(rolling_upgrade_loses_and_repeats_nothing)

@@ -12,6 +12,7 @@ pub mod assignment;
 pub mod closing;
 pub mod dead_letter;
 pub mod faults;
+pub mod field_order;
 pub mod given_time;
 pub mod operation;
 pub mod pipeline;

@@ -55,6 +55,10 @@ pub struct Stage {
     /// Whether the pipeline's state and repartition topics hold [typed keys](crate::typed_keys).
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub stores_typed_keys: bool,
+    /// Whether keys that differ only in the [order of their fields](crate::field_order) are one key in its repartition topics. That
+    /// decides where their state is, so only a replay can change it.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub ignores_field_order: bool,
     /// Whether it writes to a join that gives its records without a partner too. It then passes on those without a key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub keeps_keyless: bool,
@@ -366,6 +370,19 @@ impl Stage {
     #[must_use]
     pub fn shows_typed_keys(&self) -> bool {
         self.dedupes() || self.has_rows_in_state()
+    }
+
+    /// Whether its step with state gets each key in one order of its fields. `dedupe`, `sort` and `delay` do not compare keys, and pass
+    /// them on as they came.
+    #[must_use]
+    pub fn unifies_keys(&self) -> bool {
+        let compares_keys = |state: &StateStep| {
+            !matches!(
+                state.action,
+                StateAction::Dedupe { .. } | StateAction::Sort { .. } | StateAction::Delay
+            )
+        };
+        self.ignores_field_order && self.state.as_ref().is_some_and(compares_keys)
     }
 
     /// Whether it or a later stage has state.

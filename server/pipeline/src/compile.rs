@@ -238,11 +238,13 @@ impl Compiler<'_> {
             combines: false,
         };
         let writers = drafts.iter().enumerate().map(writer).collect();
-        let reader = Draft::new(self.pipeline, name, &topic, Source::Repartition { writers, order });
+        let mut reader = Draft::new(self.pipeline, name, &topic, Source::Repartition { writers, order });
+        reader.stage.ignores_field_order = true;
 
         for (index, mut draft) in (0_u8..).zip(drafts) {
             draft.deployment.output = topic.clone();
             draft.stage.writes_as = Some(index);
+            draft.stage.ignores_field_order = true;
             self.stages.push(draft.finish());
         }
         self.repartition_topics.push(topic);
@@ -364,6 +366,7 @@ impl Draft {
                 after: Vec::new(),
                 writes_as: None,
                 stores_typed_keys: false,
+                ignores_field_order: false,
                 keeps_keyless: false,
                 merges_versions: false,
                 reader_schemas: Vec::new(),

@@ -38,7 +38,8 @@ pub enum Edit {
 }
 
 /// Compares the stages of two versions of a pipeline, each in any order. It ignores `version`, `paused`, `previous`,
-/// `owner`, `first_partitions`, `first_offsets`, `changelog_id`, `topic_plugins`, `stores_typed_keys`, `layout` and what [`combine`] adds.
+/// `owner`, `first_partitions`, `first_offsets`, `changelog_id`, `topic_plugins`, `stores_typed_keys`, `ignores_field_order`, `layout` and
+/// what [`combine`] adds.
 #[must_use]
 pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName, Deployment)]) -> Edit {
     if definitions(current) == definitions(wanted) {
@@ -80,6 +81,21 @@ pub fn compare(current: &[(ProcessorName, Deployment)], wanted: &[(ProcessorName
     Edit::KeepsState(findings.changes)
 }
 
+/// Lets the stages place and compare keys by their bytes, as release 0.3.0 does.
+pub fn compare_key_bytes(stages: &mut [(ProcessorName, Deployment)]) {
+    for stage in stages.iter_mut().flat_map(|(_, deployment)| &mut deployment.stage) {
+        stage.ignores_field_order = false;
+    }
+}
+
+/// State that was stored by the bytes of its keys must still be found that way after an edit.
+pub fn keep_key_comparison(current: &[(ProcessorName, Deployment)], wanted: &mut [(ProcessorName, Deployment)]) {
+    let mut stages = current.iter().flat_map(|(_, deployment)| &deployment.stage);
+    if !stages.any(|stage| stage.ignores_field_order) {
+        compare_key_bytes(wanted);
+    }
+}
+
 fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorName, Deployment> {
     let definition = |deployment: &Deployment| Deployment {
         version: 1,
@@ -92,6 +108,7 @@ fn definitions(stages: &[(ProcessorName, Deployment)]) -> BTreeMap<&ProcessorNam
         topic_plugins: None,
         stage: deployment.stage.clone().map(|stage| Stage {
             stores_typed_keys: false,
+            ignores_field_order: false,
             state: stage.state.clone().map(|state| StateStep { layout: None, ..state }),
             ..combining::plain(stage)
         }),

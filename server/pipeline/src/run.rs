@@ -155,9 +155,7 @@ impl List<'_> {
         let mut chain = Chain::new(self.time, self.steps, keeps_partitions, self.begins_in_table, resources)?;
         chain.topic = input.to_string();
         chain.key_decoder = key_decoder;
-        if stage.keeps_keyless {
-            chain.keep_keyless();
-        }
+        chain.prepare_as(stage);
         Ok(Some(Box::new(chain.decoding(decoder, keeps_bytes))))
     }
 

@@ -464,7 +464,7 @@ impl<'a> PipelineTrial<'a> {
         let (count, size_bytes) = &mut self.written;
         *count += delivery.results.len() + delivery.dead_letters.len() + delivery.late.len();
         let partitions = self.topics.partition_count(&deployment.output).cast_signed();
-        for result in ResultRow::spread_truncations(delivery.results, deployment, partitions) {
+        for result in ResultRow::place(delivery.results, deployment, partitions) {
             let topic = deployment.outputs().nth(result.output as usize);
             let topic = topic.expect("outputs are checked when rows are taken");
             let of_window = result.window.zip(emit).map(|(it, emit)| window_headers(it, emit));

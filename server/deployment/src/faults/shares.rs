@@ -338,13 +338,14 @@ impl ProcessorStatus {
             },
             remedy: match join {
                 Some(JoinSpec::StreamTable { .. }) => {
-                    "Check that both topics write their keys alike. Check their times too: both are read in time order, so old \
-                     records miss a table that was loaded after them, unless you write it to a new topic with older timestamps. \
-                     If either topic is out \
-                     of order, the join needs a `--history` that is twice as long as the disorder."
+                    "Check that both topics write their keys alike, including any spaces in JSON. Check their times too: both are \
+                     read in time order, so old records miss a table that was loaded after them, unless you write it to a new topic \
+                     with older timestamps. If either topic is out of order, the join needs a `--history` that is twice as long as \
+                     the disorder."
                 }
                 _ => {
-                    "Check that both topics write their keys alike, and that `before` and `after` cover the time between partners."
+                    "Check that both topics write their keys alike, including any spaces in JSON, and that `before` and `after` \
+                     cover the time between partners."
                 }
             },
         }

@@ -66,6 +66,7 @@ fn status() -> PipelineStatus {
         after: Vec::new(),
         writes_as: Some(0),
         stores_typed_keys: false,
+        ignores_field_order: false,
         combining: None,
         keeps_keyless: false,
         merges_versions: false,

@@ -83,11 +83,18 @@ impl Chain {
         })
     }
 
-    /// See [`stage::Stage::keeps_keyless`].
-    pub(super) fn keep_keyless(&mut self) {
+    /// Gives the last step, which prepares the records for the next stage, the settings of its own stage.
+    pub(super) fn prepare_as(&mut self, stage: &stage::Stage) {
         let steps = self.modules.last_mut().map_or(&mut self.first, |(_, steps)| steps);
-        if let Some(last) = steps.last_mut() {
+        let Some(last) = steps.last_mut() else {
+            return;
+        };
+
+        if stage.keeps_keyless {
             last.keep_keyless();
+        }
+        if stage.ignores_field_order {
+            last.ignore_field_order();
         }
     }
 

@@ -126,6 +126,24 @@ pub fn lookup_key(json: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
+/// The form in which a lookup table compares any key. Equal objects or lists are one key, whatever their spaces, escapes and order of
+/// fields. A table writes no key, so it need not keep their bytes.
+#[inline]
+#[must_use]
+pub fn compared_key(key: &[u8]) -> Cow<'_, [u8]> {
+    if !matches!(key, [b'{' | b'[', ..]) {
+        return Cow::Borrowed(key);
+    }
+    json_identity(key).map_or(Cow::Borrowed(key), Cow::Owned)
+}
+
+/// `None` for text that is no JSON.
+fn json_identity(json: &[u8]) -> Option<Vec<u8>> {
+    let payload = Payload::new(Some(json));
+    let computed = Computed::of(&payload).ok().filter(Computed::is_json_key)?;
+    computed.identity(&Budget::for_bytes(json.len())).ok()?
+}
+
 fn event_key(stored: &[u8]) -> Result<(Vec<u8>, bool), EventError> {
     let Some(json) = debezium::key(stored)? else {
         return Ok((stored.to_vec(), false));

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use deployment::field_order;
 use deployment::stage::{self, Action, Fate, FieldPath, RowFormat};
 use expression::{Budget, Computed, Error, Expression, Payload, Record};
 use plugin::calendar::parse_millis;
@@ -53,7 +54,11 @@ enum Work {
     Lookup(Lookup, Template, String),
     ReadDebezium,
     PrepareAggregate,
-    PrepareDedupe(Template),
+    PrepareDedupe {
+        by: Template,
+        /// Whether `by` sees an object in the key with its fields sorted. To an expression, the key is only text.
+        sorts_key: bool,
+    },
     PrepareDelay(Expression),
     PrepareJoin(Option<Template>),
     /// For a side whose records give a result without a partner. They need no key.
@@ -164,7 +169,10 @@ impl Compiled {
                 )));
             }
             Action::PrepareAggregate => Work::PrepareAggregate,
-            Action::PrepareDedupe(id) => Work::PrepareDedupe(Template::new(id)?),
+            Action::PrepareDedupe(id) => Work::PrepareDedupe {
+                by: Template::new(id)?,
+                sorts_key: false,
+            },
             Action::PrepareDelay(until) => Work::PrepareDelay(compile(until)?),
             Action::PrepareJoin(Some(key)) if key.is_key() && resources.has_typed_keys() => Work::PrepareJoin(None),
             Action::PrepareJoin(key) => Work::PrepareJoin(key.as_ref().map(Template::new).transpose()?),
@@ -206,6 +214,13 @@ impl Step {
     pub(super) fn keep_keyless(&mut self) {
         if let Work::PrepareJoin(key) = &mut self.work {
             self.work = Work::PrepareOuterJoin(key.take());
+        }
+    }
+
+    /// See [`stage::Stage::ignores_field_order`].
+    pub(super) fn ignore_field_order(&mut self) {
+        if let Work::PrepareDedupe { sorts_key, .. } = &mut self.work {
+            *sorts_key = true;
         }
     }
 
@@ -310,7 +325,7 @@ impl Step {
                 let due = until.time(record, budget, parse_millis)?;
                 Effect::DueTime(due.time.millis() + i64::from(due.is_rounded_down))
             }
-            Work::PrepareDedupe(template) => match id(template, record, budget) {
+            Work::PrepareDedupe { by, sorts_key } => match id(by, *sorts_key, record, budget) {
                 Ok(Some(id)) => Effect::Id(Some(Cow::Owned(id))),
                 // It is never dropped, so it needs no id.
                 _ if is_tombstone => Effect::Id(record.key.bytes().map(Cow::Borrowed)),
@@ -391,8 +406,14 @@ fn route(branches: &[(Expression, u32)], record: &Record<'_>, budget: &Budget) -
     Ok(Effect::Pass)
 }
 
-fn id(template: &Template, record: &Record<'_>, budget: &Budget) -> Result<Option<Vec<u8>>, Error> {
-    let id = template.evaluate(record, budget)?.identity(budget)?;
+fn id(by: &Template, sorts_key: bool, record: &Record<'_>, budget: &Budget) -> Result<Option<Vec<u8>>, Error> {
+    let key = record.key.bytes().filter(|_| sorts_key);
+    if let Some(Cow::Owned(sorted)) = key.map(|key| field_order::sorted(key, false)) {
+        let key = &Payload::new(Some(&sorted));
+        return id(by, false, &Record { key, ..*record }, budget);
+    }
+
+    let id = by.evaluate(record, budget)?.identity(budget)?;
     Ok(id.map(|id| {
         if id.len() > ID_BYTES_MAX {
             Sha256::digest(&id).to_vec()

@@ -530,6 +530,7 @@ fn stage(before: Vec<Action>, state: Option<StateAction>, writes_as: Option<u8>)
         after: Vec::new(),
         writes_as,
         stores_typed_keys: false,
+        ignores_field_order: false,
         combining: None,
         keeps_keyless: false,
         merges_versions: false,

@@ -9,7 +9,7 @@ use model::{PartitionIndex, Timestamp, TopicName};
 use schemas::debezium::{self, Change, EventError};
 use streams::pipeline_trial::TopicRecord;
 
-use crate::run::rows::{EventPlace, Truncations, lookup_key, lookup_key_of_event};
+use crate::run::rows::{EventPlace, Truncations, compared_key, lookup_key, lookup_key_of_event};
 
 /// A clone shares the tables.
 #[derive(Clone, Default)]
@@ -66,7 +66,7 @@ impl Tables {
                 value: Ok(record.value.clone()),
                 place: None,
             };
-            contents.records.put(key, partition, version);
+            contents.records.put(&key, partition, version);
         }
     }
 
@@ -80,7 +80,8 @@ impl Tables {
 }
 
 impl Rows {
-    fn put(&mut self, key: Vec<u8>, partition: PartitionIndex, version: Version) {
+    fn put(&mut self, key: &[u8], partition: PartitionIndex, version: Version) {
+        let key = compared_key(key).into_owned();
         self.versions.entry(key).or_default().insert(partition, version);
     }
 
@@ -107,7 +108,7 @@ impl Rows {
         if let Some(key) = key {
             let timestamp = record.timestamp;
             self.put(
-                key,
+                &key,
                 partition,
                 Version {
                     timestamp,
@@ -119,7 +120,8 @@ impl Rows {
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EventError> {
-        let versions = self.versions.get(key).into_iter().flat_map(BTreeMap::values);
+        let key = compared_key(key);
+        let versions = self.versions.get(&*key).into_iter().flat_map(BTreeMap::values);
         let latest = versions.max_by_key(|version| version.timestamp);
         let is_truncated = |version: &Version| version.place.is_some_and(|place| self.truncations.has_deleted(&place));
         latest

@@ -5,6 +5,7 @@ mod closing;
 mod combining;
 mod debezium;
 mod delays;
+mod field_order;
 mod inputs;
 mod lookups;
 mod naive;

@@ -270,7 +270,7 @@ impl Job {
         }
         let mut encoder = ResultEncoder::new(&self.deployment, emit);
         let partitions = self.partitions(output).await?;
-        let mut results = ResultRow::spread_truncations(results, &self.deployment, partitions);
+        let mut results = ResultRow::place(results, &self.deployment, partitions);
 
         let is_astray = |result: &mut ResultRow| result.partition.is_some_and(|it| it.get() >= partitions);
         for result in results.extract_if(.., is_astray) {

@@ -19,7 +19,7 @@ use memory::{Charge, Purpose, Shortage, Turns};
 use model::causes::describe;
 use model::record_batch::Record;
 use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
-use pipeline::run::rows::{EventPlace, Truncations};
+use pipeline::run::rows::{EventPlace, Truncations, compared_key};
 use plugin::Host;
 use schemas::debezium;
 use tokio::sync::watch;
@@ -78,7 +78,7 @@ enum End {
 
 #[derive(Default)]
 struct Entries {
-    /// The last record of the key in each partition that has it.
+    /// The last record of the key in each partition that has it. Keys have the form of [`compared_key`].
     keys: HashMap<Box<[u8]>, Vec<Version>>,
     /// Why the key serde has refused these stored keys. A client without the serde has probably written them as plain text.
     undecodable_keys: HashMap<Box<[u8]>, UndecodableKey>,
@@ -363,7 +363,7 @@ impl Entries {
     }
 
     fn latest(&self, key: &[u8]) -> Option<&Version> {
-        let versions = self.keys.get(key)?.iter();
+        let versions = self.keys.get(&*compared_key(key))?.iter();
         versions.max_by_key(|it| (it.timestamp, it.partition))
     }
 
@@ -434,6 +434,7 @@ impl Entries {
     }
 
     fn put(&mut self, key: &[u8], version: Version) {
+        let key = &*compared_key(key);
         let new = || (Box::from(key), Vec::with_capacity(1));
         let (key, mut versions) = self.keys.remove_entry(key).unwrap_or_else(new);
         self.size_bytes -= size_bytes(&key, &versions);
@@ -602,6 +603,17 @@ mod tests {
                 3 * (ENTRY_OVERHEAD_BYTES + 3 + size_of::<EventPlace>())
             );
         }
+    }
+
+    #[test]
+    fn an_object_is_one_key_however_it_is_written() {
+        let mut entries = Entries::default();
+        put(&mut entries, (0, r#"{"b": 2, "a": 1}"#, 1, Some("row")));
+        assert_eq!(entries.get(br#"{"a":1,"b":2}"#), Some(Bytes::from("row")));
+        assert_eq!(entries.get(br#"{"b":2,"a":1}"#), Some(Bytes::from("row")));
+
+        put(&mut entries, (0, r#"{"a":1,"b":2}"#, 2, None));
+        assert_eq!((entries.size_bytes, entries.keys.len()), (0, 0));
     }
 
     #[test]

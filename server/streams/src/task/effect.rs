@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use deployment::Deployment;
 use deployment::dead_letter::{REDRIVE_OFFSET, REDRIVE_TARGET};
-use deployment::stage::Stage;
+use deployment::field_order::{self, may_have_fields};
 use deployment::table::PIPELINE_HEADER;
 use deployment::typed_keys::{key_before_join, value_before_join};
-use model::{Offset, PartitionIndex, Timestamp};
+use model::{Offset, PartitionIndex, Timestamp, partition_for_key};
 use plugin::{Header, OutputRow, Window};
 
 use crate::changelog::{ChangelogRecord, PaneRecords};
@@ -135,13 +135,30 @@ impl ResultRow {
         !matches!(&*header.name, REDRIVE_TARGET | REDRIVE_OFFSET | PIPELINE_HEADER)
     }
 
-    /// Copies each TRUNCATE to all partitions of the first output, because any of them can have rows of its table.
+    /// Chooses the partitions in a repartition topic, for the results that must not go by the bytes of their keys.
     #[must_use]
-    pub fn spread_truncations(results: Vec<Self>, writer: &Deployment, partitions: i32) -> Vec<Self> {
-        if !writer.stage.as_ref().is_some_and(Stage::writes_truncations) {
+    pub fn place(mut results: Vec<Self>, writer: &Deployment, partitions: i32) -> Vec<Self> {
+        let Some(stage) = &writer.stage else {
             return results;
+        };
+
+        if stage.ignores_field_order && stage.writes_as.is_some() {
+            for result in results.iter_mut().filter(|result| result.output == 0) {
+                if let Some(key) = result.key.as_deref().filter(|key| may_have_fields(key)) {
+                    let sorted = field_order::sorted(key, stage.stores_typed_keys);
+                    result.partition = partition_for_key(&sorted, partitions.unsigned_abs());
+                }
+            }
         }
 
+        if stage.writes_truncations() {
+            return Self::spread_truncations(results, partitions);
+        }
+        results
+    }
+
+    /// Copies each TRUNCATE to all partitions of the first output, because any of them can have rows of its table.
+    fn spread_truncations(results: Vec<Self>, partitions: i32) -> Vec<Self> {
         let mut all = Vec::with_capacity(results.len());
         for result in results {
             if result.output != 0 || result.key.is_some() {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use deployment::Deployment;
+use deployment::field_order::may_have_fields;
 use deployment::operation::{FieldError, Operation, TimeSource};
 use deployment::stage::{Source, Stage, StateAction, Writer};
 use model::{Offset, PartitionIndex};
@@ -269,6 +270,13 @@ impl TaskOptions {
         self.stage
             .as_ref()
             .is_some_and(|options| options.stage.stores_typed_keys)
+    }
+
+    /// Whether the key may be in the partition of its [sorted](deployment::field_order) form, which no client would choose for it.
+    #[inline]
+    pub(crate) fn is_placed_by_fields(&self, key: &[u8]) -> bool {
+        let stage = self.stage.as_ref().map(|options| &options.stage);
+        may_have_fields(key) && stage.is_some_and(|stage| stage.ignores_field_order && stage.is_repartitioned())
     }
 
     /// Whether the rows are [marked for a join](deployment::typed_keys::marked_for_join).

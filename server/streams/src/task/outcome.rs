@@ -279,8 +279,8 @@ impl Core {
     #[inline]
     pub(super) fn sample(&self, row: &Row<'_>, key: Option<&[u8]>, outcome: &mut Outcome) {
         if !matches!(self.options.definition, Definition::Rekey { .. })
-            && let Some(key) =
-                key.and_then(|key| self.tally.keys[row.input() as usize].candidate(key, self.task_partition))
+            && let Some(key) = key.filter(|key| !self.options.is_placed_by_fields(key))
+            && let Some(key) = self.tally.keys[row.input() as usize].candidate(key, self.task_partition)
         {
             outcome.sampled_keys.push(key);
         }

@@ -122,6 +122,8 @@ impl Staging {
                 let mut sequencer = Sequencer::new(writers, *order, follows_left, start);
                 sequencer.notes_origins = *order == Order::Strict && stage.has_rows_in_state();
                 sequencer.merges_versions = stage.merges_versions;
+                sequencer.unifies_keys = stage.unifies_keys();
+                sequencer.has_typed_keys = stage.stores_typed_keys;
                 Front::Repartition(sequencer)
             }
         };

@@ -149,6 +149,7 @@ fn deployment(input: &str, source: Source) -> Deployment {
             after: Vec::new(),
             writes_as: None,
             stores_typed_keys: false,
+            ignores_field_order: false,
             combining: None,
             keeps_keyless: false,
             merges_versions: false,

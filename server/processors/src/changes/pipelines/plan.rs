@@ -16,7 +16,9 @@ use deployment::{Deployment, ProcessorName};
 use model::TopicName;
 use pipeline::compile::Compiled;
 use pipeline::file::fields::FieldUse;
-use pipeline::plan::{Edit, StagePlan, combine, combines, compare, describe, keep_layouts};
+use pipeline::plan::{
+    Edit, StagePlan, combine, combines, compare, compare_key_bytes, describe, keep_key_comparison, keep_layouts,
+};
 use plugin::ModuleInfo;
 
 use super::candidate::{Candidate, module_info};
@@ -140,6 +142,8 @@ impl<'a> Planner<'a> {
         let starts_over = matches!(change.plan.action, PlanAction::Create | PlanAction::Replay);
         if starts_over && plugins.placement.layout().outdated_nodes().is_empty() {
             combine(&[], &mut change.stages);
+        } else if starts_over {
+            compare_key_bytes(&mut change.stages);
         }
         change.plan.stages = change.stages_afterwards(&candidate, current.as_ref());
         if change.plan.action == PlanAction::Replay {
@@ -493,6 +497,7 @@ impl Change {
 
         self.record.former_lookups = self.former_lookups(stored, earlier);
         keep_layouts(earlier, &mut self.stages);
+        keep_key_comparison(earlier, &mut self.stages);
         // A node of release 0.3.0 could go on with an earlier version, so only a pipeline that starts over begins to combine.
         if combines(earlier) {
             combine(earlier, &mut self.stages);

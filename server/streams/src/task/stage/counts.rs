@@ -264,6 +264,7 @@ mod tests {
             after: Vec::new(),
             writes_as: None,
             stores_typed_keys: false,
+            ignores_field_order: false,
             combining: None,
             keeps_keyless: false,
             merges_versions: false,

@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::ops::Range;
 
 use bytes::{Buf, BufMut, BytesMut};
+use deployment::field_order::FieldOrders;
 use deployment::stage::{Laggard, Order, Writer};
 use deployment::table::ORIGIN_HEADER;
 use model::{Offset, Timestamp, TopicName};
@@ -48,6 +49,10 @@ pub(super) struct Sequencer {
     pub notes_origins: bool,
     /// See [`deployment::stage::Stage::merges_versions`].
     pub merges_versions: bool,
+    /// See [`deployment::stage::Stage::unifies_keys`].
+    pub unifies_keys: bool,
+    pub has_typed_keys: bool,
+    field_orders: FieldOrders,
     pub early_rule: Option<EarlyRule>,
     sources: BTreeMap<SourceId, Source>,
     /// The end of all that has been read.
@@ -93,6 +98,9 @@ impl Sequencer {
             follows_left,
             notes_origins: false,
             merges_versions: false,
+            unifies_keys: false,
+            has_typed_keys: false,
+            field_orders: FieldOrders::default(),
             early_rule: None,
             sources: BTreeMap::new(),
             frontier: start,
@@ -204,7 +212,9 @@ impl Sequencer {
             // A record that is taken early moves stream time only as far as the other sources allow.
             let allowed = limit.map_or(highest, |(bound, _)| Timestamp::from_wire(bound).min(highest));
             let time = carried.min(allowed).filter(|_| self.order != Order::Arrival);
-            let parts = (row.key(), row.value(), row.timestamp());
+            let unified = row.key().filter(|_| self.unifies_keys);
+            let unified = unified.map(|key| self.field_orders.unify(key, self.has_typed_keys));
+            let parts = (unified.as_deref().or(row.key()), row.value(), row.timestamp());
             let released = ReleasedRow {
                 time,
                 offset,
@@ -402,6 +412,7 @@ impl Sequencer {
             put_time(bytes, time);
             put_claim(bytes, claim);
         }
+        self.field_orders.put(bytes);
     }
 
     /// `None` if the bytes are malformed.
@@ -413,6 +424,7 @@ impl Sequencer {
             (source.time, source.claim) = (read_time(bytes)?, read_claim(bytes)?);
             self.sources.insert(id, source);
         }
+        self.field_orders = FieldOrders::read(bytes)?;
         Some(())
     }
 
