@@ -212,6 +212,37 @@ def key_that_is_an_object_has_one_state_in_any_order_of_its_fields(cluster, _adm
     equal([], status["faults"], "the faults")
 
 
+ENDLESS = """
+pipelines:
+  endless:
+    from: jobs
+    steps:
+      - script:
+          call_time: 30s
+          code: |
+            export default () => { for (;;); }
+    to: done
+"""
+
+
+@extended_scenario
+def pause_names_a_task_that_is_still_in_a_call(cluster, admin):
+    cluster.form(combined=1, settings=ONE_NODE | {"millstream.plugin.call.time.max.ms": 30_000})
+    pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: cluster[1])
+    admin.create("jobs", partitions=1)
+    pipelines.writer.write([Record("jobs", 0, None, 1)])
+    pipelines.apply(ENDLESS)
+
+    def pause():
+        pipelines.command("pipeline", "resume", "endless")
+        pipelines.wait("endless", "runs", lambda status: status["state"] == "running")
+        return pipelines.attempt("pipeline", "pause", "endless")
+
+    # A pause can come before the call has begun.
+    refusal = until(pause, "a pause fails", lambda ended: ended.returncode == 1)
+    contains(refusal.stdout, "node 1 has not yet paused endless.source on partition 0; the pause is stored")
+
+
 CLICKS = """
 pipelines:
   NAME:
