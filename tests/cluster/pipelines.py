@@ -212,6 +212,28 @@ def key_that_is_an_object_has_one_state_in_any_order_of_its_fields(cluster, _adm
     equal([], status["faults"], "the faults")
 
 
+@scenario
+def replay_keeps_the_order_of_the_fields_in_keys_unless_the_file_changes(cluster, _admin):
+    pipelines = on_nodes(cluster, 1)
+    pipelines.apply(VISITS)
+    pipelines.writer.write(visits("zone", "city"))
+    pipelines.expect(["visitors"], {"visitors": visitors(1)})
+
+    # From here on, a new task can only see the other order first.
+    pipelines.command("topic", "trim", "visits", "--before", "end", "--yes")
+    pipelines.writer.write(visits("city", "zone"))
+    counts = [1, 2]
+    pipelines.expect(["visitors"], {"visitors": visitors(*counts)})
+    for _ in range(2):
+        pipelines.command("pipeline", "replay", "visitors", "--yes")
+        counts.append(1)
+        pipelines.expect(["visitors"], {"visitors": visitors(*counts)})
+
+    named = VISITS.replace("value.place", "{ city: value.place.city, zone: value.place.zone }").replace("to: visitors", "to: named")
+    pipelines.command("apply", pipelines.save(named), "--replay")
+    pipelines.expect(["visitors"], {"named": Expected([(f'{{"city":"Oslo","zone":{zone}}}', {"visits": 1}) for zone in ZONES])})
+
+
 ENDLESS = """
 pipelines:
   endless:

@@ -273,6 +273,11 @@ def plugin_features_wait_for_the_last_broker(cluster, _admin):
     requests = new_plugin_features(first)
     expect_outdated(first, requests, "brokers 2, 3 run")
     equal("whole_records", sent_by_source(first.api("PUT", "pipelines/counts", COUNTS)), "beside the release")
+    pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: first)
+    first.api("POST", "topics", {"name": "visits", "partitions": 6})
+    pipelines.api("PUT", "pipelines/visitors", VISITORS)
+    pipelines.writer.write(visits("zone", "city"))
+    pipelines.expect(["visitors"], {"visitors": visitors(1)})
 
     upgrade(second)
     wait_until_healthy(cluster)
@@ -284,6 +289,10 @@ def plugin_features_wait_for_the_last_broker(cluster, _admin):
     wait_until_healthy(cluster)
     equal("whole_records", sent_by_source(first.api("PUT", "pipelines/counts", COUNTS)), "after the upgrade")
     equal("partial_results", sent_by_source(first.api("POST", "pipelines/counts/replay")), "after a replay")
+    # The keys still find the state that the release has placed by their bytes.
+    pipelines.writer.write(visits("zone", "city"))
+    pipelines.expect(["visitors"], {"visitors": visitors(1, 2)})
+
     last.stop()
     for _, *request in requests:
         first.api(*request)

@@ -1,7 +1,8 @@
 //! Makes one key of JSON keys that differ only in the order of their fields, such as `{"a":1,"b":2}` and `{"b":2,"a":1}`.
 //!
-//! Partitions and state go by the bytes of a key. The [sorted] form decides the partition, and is never written. The task that has the
-//! state gives every key the order in which it first saw those fields. Keys that all come in one order therefore keep their bytes.
+//! Partitions and state go by the bytes of a key. The [sorted] form decides the partition. The task that has the state gives every key
+//! the order in which it first saw those fields. Keys that all come in one order therefore keep their bytes. A task writes the sorted form
+//! only for an object whose order it has no room for.
 //!
 //! Only whole fields change places. Spaces, escapes and digits stay as they are. The results decide where state is stored, so they
 //! must not change. Decision 53 has the reasons.
@@ -12,16 +13,18 @@ use std::fmt;
 use std::ops::Range;
 
 use bytes::{Buf, BufMut};
-use model::murmur2;
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use model::{PartitionIndex, murmur2};
+use serde::de::{Deserializer, MapAccess, Visitor};
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::records::ProcessorName;
 use crate::typed_keys::{quoted, unquoted};
 
 /// Objects that are nested more deeply keep their order.
 const DEPTH_MAX: usize = 16;
 /// Every commit of a task repeats its orders. Fields that come after they have reached this size are sorted.
-const ORDERS_BYTES_MAX: usize = 4 << 10;
+const ORDERS_BYTES_MAX: usize = 16 << 10;
 /// The stored size of an order, apart from its ranks.
 const ORDER_OVERHEAD_BYTES: usize = size_of::<Shape>() + size_of::<u8>();
 /// Begins the stored orders. The counts that follow them never begin with it.
@@ -31,7 +34,8 @@ const STORED_MARK: u32 = u32::MAX;
 type Shape = u32;
 
 /// The orders that one task has seen first.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "Vec<u8>", try_from = "Vec<u8>")]
 pub struct FieldOrders {
     /// For each position in the object, the rank of its field among the sorted names.
     ranks: BTreeMap<Shape, Vec<u8>>,
@@ -43,6 +47,11 @@ impl FieldOrders {
     #[inline]
     pub fn unify<'a>(&mut self, key: &'a [u8], is_typed: bool) -> Cow<'a, [u8]> {
         arranged(key, is_typed, Some(self))
+    }
+
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.size_bytes
     }
 
     /// Writes nothing if it knows no order.
@@ -103,6 +112,54 @@ impl FieldOrders {
     }
 }
 
+impl From<FieldOrders> for Vec<u8> {
+    fn from(orders: FieldOrders) -> Self {
+        let mut bytes = Vec::new();
+        orders.put(&mut bytes);
+        bytes
+    }
+}
+
+impl TryFrom<Vec<u8>> for FieldOrders {
+    type Error = &'static str;
+
+    fn try_from(bytes: Vec<u8>) -> Result<Self, Self::Error> {
+        FieldOrders::read(&mut &bytes[..]).ok_or("the orders of fields are malformed")
+    }
+}
+
+/// The orders of the tasks of a pipeline, by stage and partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskOrders(BTreeMap<String, FieldOrders>);
+
+impl TaskOrders {
+    #[must_use]
+    pub fn get(&self, stage: &ProcessorName, partition: PartitionIndex) -> Option<&FieldOrders> {
+        self.0.get(&task_name(stage, partition))
+    }
+
+    /// Ignores a task that knows no order.
+    pub fn insert(&mut self, stage: &ProcessorName, partition: PartitionIndex, orders: FieldOrders) {
+        if !orders.ranks.is_empty() {
+            self.0.insert(task_name(stage, partition), orders);
+        }
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.0.iter().map(|(task, orders)| task.len() + orders.size_bytes).sum()
+    }
+}
+
+fn task_name(stage: &ProcessorName, partition: PartitionIndex) -> String {
+    format!("{stage}/{partition}")
+}
+
 /// The key with the fields of each object sorted by name. With `is_typed`, it is a [typed key](crate::typed_keys).
 #[inline]
 #[must_use]
@@ -124,7 +181,7 @@ fn arranged<'a>(key: &'a [u8], is_typed: bool, orders: Option<&mut FieldOrders>)
     }
 
     // A join gets all typed keys as strings.
-    let changed = match unquoted(key).filter(|_| is_typed) {
+    let changed = match Some(key).filter(|_| is_typed).and_then(unquoted) {
         Some(plain) => rewritten(&plain, orders).and_then(|plain| quoted(&plain).map(Vec::from)),
         None => rewritten(key, orders),
     };

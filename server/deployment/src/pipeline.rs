@@ -9,6 +9,7 @@ use model::{Timestamp, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::closing::ClosingRequest;
+use crate::field_order::TaskOrders;
 use crate::records::{Guarantee, ProcessorName};
 use crate::running::Deployed;
 use crate::stage::{Action, Source, Stage, StateAction, Step};
@@ -99,6 +100,9 @@ pub struct StoredPipeline {
     /// The topics of lookups that an edit has removed. The state and the logs may still hold their data, until a replay.
     #[serde(with = "texts", skip_serializing_if = "Vec::is_empty", default)]
     pub former_lookups: Vec<TopicName>,
+    /// The orders of fields that the tasks had chosen before the last replay. A task begins with them, until its first commit holds them.
+    #[serde(skip_serializing_if = "TaskOrders::is_empty", default)]
+    pub inherited_orders: TaskOrders,
     /// The latest request to close the windows. An edit, a replay or a pause withdraws it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub closing: Option<ClosingRequest>,

@@ -555,12 +555,9 @@ pub struct StageSteps {
 
 /// The latest value of each key in a compacted topic.
 pub trait LookupTable: Send + Sync {
-    fn get(&self, key: &[u8]) -> Option<Bytes>;
-
-    /// For a key without a value: why the record that it has could not be read.
-    fn flaw(&self, _key: &[u8]) -> Option<String> {
-        None
-    }
+    /// # Errors
+    /// With the reason why the record of the key could not be read.
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, String>;
 
     /// Whether it holds keys that were decoded by a schema or a format. They are in the form of `pipeline::run::rows::lookup_key`.
     fn has_decoded_keys(&self) -> bool {

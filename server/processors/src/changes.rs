@@ -10,6 +10,7 @@
 mod bindings;
 mod deploying;
 mod histories;
+mod last_commit;
 mod lock;
 mod log;
 mod pipelines;

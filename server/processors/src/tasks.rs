@@ -61,7 +61,7 @@ mod turns;
 mod upstream;
 
 pub(crate) use board::TaskBoard;
-pub(crate) use changelog::{check_kept, input_id};
+pub(crate) use changelog::{check_kept, input_id, progress_of};
 pub(crate) use ends::high_watermarks;
 pub(crate) use local_store::{Stores, StoresSettings};
 pub(crate) use parts::TaskParts;

@@ -59,7 +59,7 @@ pub use operator::Plugin;
 pub use options::{InvalidTimestamps, Limits, StageOptions, TaskOptions};
 pub use restore::{Restoration, RestoreError};
 pub use setback::QueryError;
-pub use stage::{ClosingOrder, SILENT_AFTER, STAGE_HEADER, TopicEnds, is_progress};
+pub use stage::{ClosingOrder, SILENT_AFTER, STAGE_HEADER, TopicEnds, committed_orders, is_progress};
 pub use upstream::{TimeMark, Upstream};
 
 use std::ops::Range;

@@ -10,9 +10,7 @@ fn unified(orders: &mut FieldOrders, key: &str) -> String {
 }
 
 fn stored(orders: &FieldOrders) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    orders.put(&mut bytes);
-    bytes
+    orders.clone().into()
 }
 
 #[test]
@@ -84,6 +82,22 @@ fn the_stored_form_stays() {
 
     unified(&mut orders, r#"{"b":1,"c":2,"a":3}"#);
     assert_eq!(stored(&orders), b"\xff\xff\xff\xff\0\x01\x42\x59\xe8\x5e\x03\x01\x02\0");
+}
+
+#[test]
+fn the_orders_of_tasks_keep_their_form_in_a_pipelines_record() {
+    let stage = ProcessorName::new("p.count").unwrap();
+    let mut orders = FieldOrders::default();
+    let mut tasks = TaskOrders::default();
+    tasks.insert(&stage, PartitionIndex::new(0), orders.clone());
+    unified(&mut orders, r#"{"b":1,"c":2,"a":3}"#);
+    tasks.insert(&stage, PartitionIndex::new(1), orders.clone());
+
+    let json = r#"{"p.count/1":[255,255,255,255,0,1,66,89,232,94,3,1,2,0]}"#;
+    assert_eq!(serde_json::to_string(&tasks).unwrap(), json);
+    let read: TaskOrders = serde_json::from_str(json).unwrap();
+    assert_eq!(read.get(&stage, PartitionIndex::new(1)), Some(&orders));
+    assert!(serde_json::from_str::<TaskOrders>(&json.replace("2,0]", "2,9]")).is_err());
 }
 
 #[test]

@@ -119,6 +119,7 @@ fn status() -> PipelineStatus {
         unfinished: None,
         at_work_until_ms: None,
         former_lookups: Vec::new(),
+        inherited_orders: crate::field_order::TaskOrders::default(),
         closing: None,
     };
     PipelineStatus {

@@ -32,12 +32,12 @@ impl Lookup {
 
     /// The row as JSON. It fails with the reason why the key's record cannot be read.
     pub(super) fn find(&self, key: &[u8]) -> Result<Option<Bytes>, String> {
-        let mut found = self.stored(key)?;
+        let mut found = self.table.get(key)?;
         if found.is_none()
             && self.table.has_decoded_keys()
             && let Some(decoded) = self.decoded_key(key)
         {
-            found = self.stored(&decoded)?;
+            found = self.table.get(&decoded)?;
         }
 
         let mut json = Vec::new();
@@ -48,13 +48,6 @@ impl Lookup {
             return Ok(Some(json.into()));
         }
         Ok(found)
-    }
-
-    fn stored(&self, key: &[u8]) -> Result<Option<Bytes>, String> {
-        match self.table.get(key) {
-            Some(value) => Ok(Some(value)),
-            None => self.table.flaw(key).map_or(Ok(None), Err),
-        }
     }
 
     /// The table's form of a key that is an object, or that has a schema itself.

@@ -115,15 +115,14 @@ pub fn lookup_key_of_event(key: &[u8]) -> Option<Vec<u8>> {
 /// The form in which a lookup table has a decoded key. The order of its fields makes no difference. `None` for null.
 #[must_use]
 pub fn lookup_key(json: &[u8]) -> Option<Vec<u8>> {
-    let payload = Payload::new(Some(sole_field(json).unwrap_or(json)));
-    let computed = Computed::of(&payload).ok()?;
-    let budget = Budget::for_bytes(json.len());
-
-    if payload.bytes()?.trim_ascii_start().starts_with(b"{") {
-        computed.identity(&budget).ok()?
-    } else {
-        computed.into_key(&budget).ok()?.map(Cow::into_owned)
+    let json = sole_field(json).unwrap_or(json);
+    if json.trim_ascii_start().starts_with(b"{") {
+        return json_identity(json);
     }
+
+    let payload = Payload::new(Some(json));
+    let key = Computed::of(&payload).ok()?.into_key(&Budget::for_bytes(json.len()));
+    key.ok()?.map(Cow::into_owned)
 }
 
 /// The form in which a lookup table compares any key. Equal objects or lists are one key, whatever their spaces, escapes and order of

@@ -108,13 +108,13 @@ fn wasm(name: &str) -> Action {
 struct Countries;
 
 impl LookupTable for Countries {
-    fn get(&self, key: &[u8]) -> Option<Bytes> {
-        match key {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, String> {
+        Ok(match key {
             b"de" => Some(Bytes::from_static(br#" {"name": "Germany", "vat": 19.0} "#)),
             b"1" => Some(Bytes::from_static(b"not \"JSON\"")),
             b"binary" => Some(Bytes::from_static(b"\xff")),
             _ => None,
-        }
+        })
     }
 }
 

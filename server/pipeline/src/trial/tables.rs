@@ -142,12 +142,8 @@ impl Table {
 }
 
 impl LookupTable for Table {
-    fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.row(key).ok()?
-    }
-
-    fn flaw(&self, key: &[u8]) -> Option<String> {
-        self.row(key).err().map(|error| error.to_string())
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, String> {
+        self.row(key).map_err(|error| error.to_string())
     }
 
     fn has_decoded_keys(&self) -> bool {

@@ -17,6 +17,7 @@ mod candidate;
 mod closing;
 mod earlier_rows;
 mod file_plan;
+mod inherited_orders;
 mod plan;
 mod plugin_plan;
 mod request;
@@ -266,6 +267,11 @@ impl Writer<'_> {
         record.unfinished = Some(intent);
         record.at_work_until_ms = change.earlier_rows.is_some().then(table_replay::at_work_until_ms);
 
+        if let Some(earlier) = plugins.pipeline(name).filter(|_| intent == Intent::Replay) {
+            let reading = inherited_orders::of_replay(plugins, &earlier, &change.record);
+            record.inherited_orders = self.keep_turn_during(reading).await;
+        }
+
         // If this change fails, the next one must find the earlier topics and scripts to delete them.
         if let Some(earlier) = plugins.pipeline(name) {
             record.topics.extend_from_slice(&earlier.record.topics);
@@ -360,8 +366,14 @@ impl Writer<'_> {
             stages.push((name.clone(), Some(stored)));
         }
         self.note_changes(&noted, is_fresh).await?;
-        self.write_pipeline(&change.plan.name, Some(&change.record), &stages)
-            .await
+
+        let name = &change.plan.name;
+        let mut record = change.record.clone();
+        if is_fresh {
+            let intent = self.plugins.find_pipeline(name)?.record;
+            record.inherited_orders.clone_from(&intent.inherited_orders);
+        }
+        self.write_pipeline(name, Some(&record), &stages).await
     }
 }
 

@@ -13,11 +13,13 @@ use deployment::operation::TimeSource;
 use deployment::records::{CHANGELOG_SUFFIX, StateSettings};
 use deployment::running::DeploymentError;
 use deployment::{Deployment, ProcessorName};
-use model::{ErrorCode, Offset, TopicId, TopicName};
+use model::record_batch::Record;
+use model::{ErrorCode, TopicId, TopicName};
 use streams::changelog::ChangelogKey;
 use tokio::time::{Instant, sleep};
 
 use super::Writer;
+use super::last_commit::find_last;
 use crate::changelog_segments;
 use crate::error::{Error, Refusal};
 use crate::plugins::Plugins;
@@ -37,8 +39,6 @@ const FIRST_RECORDS: FetchLimits = FetchLimits {
     wants_arrivals: false,
     wants_producers: false,
 };
-/// Each look back into a changelog goes this many times as far as the last.
-const KEPT_STATE_STRIDE: i64 = 16;
 pub(super) const MESSAGE_BYTES_KEY: &str = "max.message.bytes";
 const MESSAGE_BYTES_DEFAULT: i32 = 1_048_588;
 /// Trimming frees only whole segments, so about this much of each partition stays on disk.
@@ -345,30 +345,11 @@ pub(crate) async fn check_changelog_exists(
 /// All tasks have written the same kind of state, so one commit is enough to check it.
 async fn check_kept_state(writer: &Writer<'_>, deployment: &Deployment, changelog: &Topic) -> Result<(), Error> {
     let (client, context) = (&writer.plugins.client, writer.context);
-    let limits = FetchLimits {
-        records_max: usize::MAX,
-        isolation: Isolation::ReadCommitted,
-        ..FIRST_RECORDS
-    };
+    let check = |record: &Record| writer.plugins.check_kept_state(deployment, record);
+
     for partition in partitions_of(changelog) {
-        let bound = |start| client.position(context, &partition, start, limits.isolation);
-        let (start, end) = (bound(Start::Earliest).await?, bound(Start::Latest).await?);
-        // The record that tells is the first of the last commit. Compaction removes those of earlier ones.
-        let (mut until, mut distance) = (end, 1);
-        while start < until {
-            let from = Offset::new(until.get().saturating_sub(distance).max(start.get()));
-            let mut position = from;
-            while position < until {
-                let found = client
-                    .fetch(context, &partition, Start::Offset(position), &limits)
-                    .await?;
-                let mut records = found.records.iter();
-                if let Some(checked) = records.find_map(|it| writer.plugins.check_kept_state(deployment, it)) {
-                    return Ok(checked?);
-                }
-                position = found.next.max(position.plus(1));
-            }
-            (until, distance) = (from, distance.saturating_mul(KEPT_STATE_STRIDE));
+        if let Some(checked) = find_last(client, context, &partition, check).await? {
+            return Ok(checked?);
         }
     }
     Ok(())

@@ -151,6 +151,15 @@ pub(super) fn is_of(named: &[u8], input: TopicId) -> bool {
     std::str::from_utf8(named).is_ok_and(|named| names_topic(named, input))
 }
 
+/// `None` unless `record` is a valid progress record.
+pub(crate) fn progress_of(record: &Record) -> Option<Progress> {
+    if record.key != Some(ChangelogKey::Progress.encode()) {
+        return None;
+    }
+    let (record, _) = read(record.clone()).ok()?;
+    Progress::decode(record.value?).ok()
+}
+
 /// Whether a task with these options and this input can take over kept state. `None` unless `record` is a progress record.
 pub(crate) fn check_kept(record: Record, options: &TaskOptions, input: TopicId) -> Option<Result<(), &'static str>> {
     let (record, named) = read(record).ok()?;

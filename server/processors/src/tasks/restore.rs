@@ -300,6 +300,12 @@ impl Job {
         let tasks = self.partition_count().max(1) as usize;
         let share_bytes = Budget::of_process().limit_bytes() / WAITING_DIVISOR / tasks;
         options.limits.waiting_bytes = share_bytes.clamp(WAITING_BYTES_MIN, options.limits.waiting_bytes);
+
+        if let Some((stage, pipeline)) = options.stage.as_mut().zip(self.pipeline())
+            && let Some(orders) = pipeline.record.inherited_orders.get(&self.name, self.partition())
+        {
+            stage.first_orders = orders.clone();
+        }
         Ok(options)
     }
 

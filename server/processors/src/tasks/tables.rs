@@ -197,14 +197,9 @@ impl Table {
 }
 
 impl LookupTable for Table {
-    fn get(&self, key: &[u8]) -> Option<Bytes> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, String> {
         let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
-        entries.get(key)
-    }
-
-    fn flaw(&self, key: &[u8]) -> Option<String> {
-        let entries = self.contents.entries.read().unwrap_or_else(PoisonError::into_inner);
-        entries.flaw(key)
+        entries.row(key)
     }
 
     fn has_decoded_keys(&self) -> bool {
@@ -356,10 +351,16 @@ impl Entries {
         self.latest(key)?.value.clone()
     }
 
-    fn flaw(&self, key: &[u8]) -> Option<String> {
-        let of_value = self.latest(key).and_then(|latest| latest.flaw.as_ref());
+    /// See [`LookupTable::get`].
+    fn row(&self, key: &[u8]) -> Result<Option<Bytes>, String> {
+        let latest = self.latest(key);
+        if let Some(value) = latest.and_then(|latest| latest.value.clone()) {
+            return Ok(Some(value));
+        }
+
+        let of_value = latest.and_then(|latest| latest.flaw.as_ref());
         let of_key = self.undecodable_keys.get(key).map(|undecodable| &undecodable.reason);
-        of_value.or(of_key).map(ToString::to_string)
+        of_value.or(of_key).map_or(Ok(None), |flaw| Err(flaw.to_string()))
     }
 
     fn latest(&self, key: &[u8]) -> Option<&Version> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use deployment::Deployment;
-use deployment::field_order::may_have_fields;
+use deployment::field_order::{FieldOrders, may_have_fields};
 use deployment::operation::{FieldError, Operation, TimeSource};
 use deployment::stage::{Source, Stage, StateAction, Writer};
 use model::{Offset, PartitionIndex};
@@ -149,6 +149,8 @@ pub struct StageOptions {
     pub stage: Stage,
     /// How many outputs its steps without state have.
     pub outputs: u32,
+    /// The orders of fields that a task without a commit begins with.
+    pub first_orders: FieldOrders,
 }
 
 impl TaskOptions {
@@ -193,6 +195,7 @@ impl TaskOptions {
             options.stage = Some(StageOptions {
                 stage: stage.clone(),
                 outputs: std::mem::replace(&mut options.outputs, 1),
+                first_orders: FieldOrders::default(),
             });
         }
         Ok(options)

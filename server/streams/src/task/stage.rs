@@ -39,6 +39,7 @@ pub use silence::SILENT_AFTER;
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
+use deployment::field_order::FieldOrders;
 use deployment::operation::JoinKind;
 use deployment::stage::{Order, Source, Stage, StageProgress, StageSteps};
 use model::{Monotonic, Offset, Timestamp, TopicName};
@@ -49,7 +50,7 @@ use super::operator::Core;
 use super::outcome::Outcome;
 use super::step::Step;
 use super::{DeadLetter, DeadLetterSource, Effect, RestoreError, StageOptions, TaskOptions};
-use crate::changelog::ChangelogError;
+use crate::changelog::{ChangelogError, Progress};
 use crate::definition::Definition;
 use combiner::Combiner;
 use counts::Counts;
@@ -99,7 +100,11 @@ impl Staging {
     /// Without a `cursor`, the task is new and begins at `start`.
     pub(super) fn restore(
         options: &TaskOptions,
-        StageOptions { stage, outputs }: &StageOptions,
+        StageOptions {
+            stage,
+            outputs,
+            first_orders,
+        }: &StageOptions,
         StageSteps {
             before,
             after,
@@ -124,6 +129,7 @@ impl Staging {
                 sequencer.merges_versions = stage.merges_versions;
                 sequencer.unifies_keys = stage.unifies_keys();
                 sequencer.has_typed_keys = stage.stores_typed_keys;
+                sequencer.field_orders = first_orders.clone();
                 Front::Repartition(sequencer)
             }
         };
@@ -331,6 +337,18 @@ impl Staging {
             window @ DeadLetterSource::Window(_) => window,
         };
     }
+}
+
+/// The orders of fields in a commit of a task of `stage`. `None` if it has no valid cursor of a repartition topic.
+#[must_use]
+pub fn committed_orders(stage: &Stage, progress: &Progress) -> Option<FieldOrders> {
+    let Source::Repartition { writers, order } = &stage.source else {
+        return None;
+    };
+
+    let mut sequencer = Sequencer::new(writers, *order, false, Offset::ZERO);
+    sequencer.restore(&mut progress.stage.as_deref()?)?;
+    Some(sequencer.field_orders)
 }
 
 impl Core {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::CallContext;
+use deployment::field_order::TaskOrders;
 use deployment::pipeline::{PipelineName, StepOutline, StoredPipeline};
 use model::TopicName;
 use pipeline::compile::{Compiled, compile};
@@ -200,6 +201,7 @@ impl Candidate {
             unfinished: None,
             at_work_until_ms: None,
             former_lookups: Vec::new(),
+            inherited_orders: TaskOrders::default(),
             closing: None,
         };
         Ok(Candidate {

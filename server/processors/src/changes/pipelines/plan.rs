@@ -496,6 +496,7 @@ impl Change {
         }
 
         self.record.former_lookups = self.former_lookups(stored, earlier);
+        self.record.inherited_orders.clone_from(&stored.inherited_orders);
         keep_layouts(earlier, &mut self.stages);
         keep_key_comparison(earlier, &mut self.stages);
         // A node of release 0.3.0 could go on with an earlier version, so only a pipeline that starts over begins to combine.

@@ -52,7 +52,7 @@ pub(super) struct Sequencer {
     /// See [`deployment::stage::Stage::unifies_keys`].
     pub unifies_keys: bool,
     pub has_typed_keys: bool,
-    field_orders: FieldOrders,
+    pub field_orders: FieldOrders,
     pub early_rule: Option<EarlyRule>,
     sources: BTreeMap<SourceId, Source>,
     /// The end of all that has been read.
