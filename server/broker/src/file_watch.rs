@@ -14,25 +14,27 @@ use metadata::image::ConfigResource;
 use model::{Fault, FaultCode};
 use storage::disk::is_full;
 use tokio::time::sleep;
-use tracing::error;
 
 use crate::node::Broker;
-use crate::partitions::shown;
+use crate::partitions::{Partition, shown};
 
 /// Each check looks at every partition, also on an idle node.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Looking for the files of a partition takes three system calls. With more partitions than this, they take turns.
+const FILE_CHECKS_MAX: usize = 1000;
 /// How many files or offset ranges a fault names.
 const NAMED_MAX: usize = 3;
 
 /// Runs until the task is aborted.
 pub(crate) async fn keep_watch(broker: Arc<Broker>) {
-    loop {
+    for round in 0.. {
         let broker = broker.clone();
         let _ = tokio::task::spawn_blocking(move || {
             let faults = broker.faults();
             remove_truncated_reports(&broker);
             faults.set(FaultCode::CorruptRecords, Vec::from_iter(corrupt_records(&broker)));
             faults.set(FaultCode::TruncatedRecords, Vec::from_iter(truncated_records(&broker)));
+            check_files(&broker, round, FILE_CHECKS_MAX);
             check_replicas(&broker);
             check_strays(&broker);
             faults.set(
@@ -200,14 +202,23 @@ fn unwritten_checkpoints(broker: &Broker) -> impl Iterator<Item = Fault> {
     })
 }
 
-fn check_replicas(broker: &Broker) {
-    let mut partitions = Vec::new();
-    for partition in broker.partitions().all() {
-        if partition.check_files() {
-            error!(topic = %partition.topic(), partition = %partition.index(), "the log's files were deleted; it takes no more records");
+/// A partition whose turn it is not looks for its files before it takes the next record.
+fn check_files(broker: &Broker, round: usize, checks_max: usize) {
+    let partitions = broker.partitions().all();
+    let turns = partitions.len().div_ceil(checks_max);
+
+    for (index, partition) in partitions.iter().enumerate() {
+        if index % turns == round % turns {
+            partition.check_files();
+        } else {
+            partition.postpone_file_check();
         }
-        partitions.extend(partition.is_unlinked().then(|| partition.topic_partition()));
     }
+}
+
+fn check_replicas(broker: &Broker) {
+    let unlinked = broker.partitions().matching(Partition::is_unlinked);
+    let partitions = Vec::from_iter(unlinked.iter().map(|partition| partition.topic_partition()));
     let id = broker.id();
     let fault = (!partitions.is_empty()).then(|| {
         let detail =
@@ -353,16 +364,40 @@ mod tests {
             let partition = lead(&broker, "a", LogOptions::default(), |_| {});
             let (batch, now) = one_record(&broker);
             let append = || partition.append(&batch, Origin::Client, now, true);
+            check_files(&broker, 0, FILE_CHECKS_MAX);
             check_replicas(&broker);
             append().unwrap().1.unwrap().await.unwrap().unwrap();
             assert!(broker.faults().encode().is_empty());
 
             accident(&temporary.path().join("a-0")).unwrap();
+            check_files(&broker, 1, FILE_CHECKS_MAX);
             check_replicas(&broker);
             assert_eq!(append().unwrap_err().code, ErrorCode::KafkaStorageError);
             let read = partition.read(model::Offset::ZERO, 1000, true, Wait::Allowed).unwrap();
             assert_eq!(read.records.len(), batch.len());
             assert!(!broker.faults().encode().is_empty());
         }
+    }
+
+    #[tokio::test]
+    async fn partitions_take_turns_to_look_for_their_files_and_none_takes_a_record_before_it_has_looked() {
+        let temporary = tempfile::tempdir().unwrap();
+        let broker = broker(temporary.path());
+        let partitions = ["a", "b", "c"].map(|topic| lead(&broker, topic, LogOptions::default(), |_| {}));
+        let unlinked = || partitions.each_ref().map(|partition| partition.is_unlinked());
+        for folder in ["a-0", "b-0", "c-0"] {
+            fs::remove_dir_all(temporary.path().join(folder)).unwrap();
+        }
+
+        check_files(&broker, 0, 1);
+        assert_eq!(unlinked(), [true, false, false]);
+
+        let (batch, now) = one_record(&broker);
+        let refusal = partitions[2].append(&batch, Origin::Client, now, true).unwrap_err();
+        assert_eq!(refusal.code, ErrorCode::KafkaStorageError);
+        assert_eq!(unlinked(), [true, false, true]);
+
+        check_files(&broker, 1, 1);
+        assert_eq!(unlinked(), [true; 3]);
     }
 }

@@ -70,8 +70,7 @@ async fn keep_high_watermarks(broker: Arc<Broker>) {
         )
         .await;
         on_pool(&broker, |broker| {
-            let mut partitions = broker.partitions().all();
-            partitions.retain(|partition| partition.is_replicated());
+            let partitions = broker.partitions().matching_in_replication(Partition::is_replicated);
             if let Err(error) = broker.directories().write_high_watermarks(&partitions) {
                 error!(%error, "cannot write the high watermark checkpoint");
             }
@@ -219,7 +218,8 @@ async fn keep_syncs(broker: Arc<Broker>) {
         sleep(SYNC_CHECK_INTERVAL).await;
         let now = broker.clock().now();
         let mut record = false;
-        for partition in broker.partitions().all().iter().filter(|it| it.is_writable()) {
+        let changed = broker.partitions().matching(|partition| !partition.is_at_rest());
+        for partition in changed.iter().filter(|partition| partition.is_writable()) {
             let (due, moved) =
                 partition.with_replica(|replica| (replica.log().sync_is_due(now), replica.log().recovery_point_due()));
             record |= moved;
@@ -265,8 +265,11 @@ pub(crate) async fn on_pool<T: Send + 'static>(
 #[cfg(test)]
 mod tests {
     use config::ServerProperties;
+    use model::record_batch::{BatchBuilder, BatchOptions};
+    use storage::{LogOptions, Origin};
 
     use super::*;
+    use crate::fixture::{broker, lead};
 
     #[test]
     fn retention_runs_at_once_where_a_start_finds_a_full_disk() {
@@ -290,5 +293,24 @@ mod tests {
         assert_eq!(seconds(0..1_000, true, &mut since), [300, 600, 900]);
         assert!(seconds(1_000..2_000, false, &mut since).is_empty());
         assert_eq!(seconds(2_000..2_400, true, &mut since), [2_300]);
+    }
+
+    #[tokio::test]
+    async fn a_partition_is_at_rest_only_while_its_records_are_synced() {
+        let temporary = tempfile::tempdir().unwrap();
+        let broker = broker(temporary.path());
+        let partition = lead(&broker, "a", LogOptions::default(), |_| {});
+        let now = broker.clock().now();
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(now, None, Some(b"v"), &[]).unwrap();
+        let batch = builder.build().unwrap();
+        assert!(partition.is_at_rest());
+
+        partition.append(&batch, Origin::Client, now, false).unwrap();
+        assert!(!partition.is_at_rest());
+
+        let (_, committed) = partition.append(&batch, Origin::Client, now, true).unwrap();
+        committed.unwrap().await.unwrap().unwrap();
+        assert!(partition.is_at_rest());
     }
 }

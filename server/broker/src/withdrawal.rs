@@ -17,6 +17,7 @@ use tracing::warn;
 use crate::assignments::Assignments;
 use crate::housekeeping::on_pool;
 use crate::node::Broker;
+use crate::partitions::Partition;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -40,11 +41,12 @@ pub(crate) async fn withdraw_unwritable(broker: Arc<Broker>, assignments: Arc<As
 
 fn to_withdraw(broker: &Broker) -> Vec<PartitionKey> {
     let mut keys = broker.partitions().unopened();
-    let running = broker.partitions().all();
+    // A replica that is the only one has nobody to hand over to.
+    let running = broker.partitions().matching_in_replication(Partition::is_replicated);
     keys.extend(
         running
             .iter()
-            .filter(|it| it.is_replicated() && it.is_in_sync() && !it.accepts_records())
+            .filter(|it| it.is_in_sync() && !it.accepts_records())
             .map(|it| it.key()),
     );
     keys.retain(|key| is_dispensable(broker, *key) == Some(true));

@@ -121,6 +121,10 @@ pub(crate) struct Partition {
     deleted: AtomicBool,
     /// Another program has deleted the log's files.
     unlinked: AtomicBool,
+    /// See [`Partition::postpone_file_check`].
+    is_file_check_due: AtomicBool,
+    /// A copy of [`PartitionLog::is_at_rest`].
+    is_at_rest: AtomicBool,
     queues: Arc<Queues>,
     /// Notified when a sync ends.
     sync_ended: Condvar,
@@ -156,6 +160,8 @@ impl Partition {
             traffic: Traffic::default(),
             deleted: AtomicBool::new(false),
             unlinked: AtomicBool::new(false),
+            is_file_check_due: AtomicBool::new(false),
+            is_at_rest: AtomicBool::new(replica.log().is_at_rest()),
             closed: AtomicBool::new(false),
             state: Mutex::new(State {
                 replica,
@@ -295,12 +301,32 @@ impl Partition {
         self.unlinked.load(Ordering::Acquire)
     }
 
-    /// Looks for the log's files, which blocks on the disk. Returns true when it first misses them.
-    pub(crate) fn check_files(&self) -> bool {
+    /// Looks for the log's files, which blocks on the disk.
+    pub(crate) fn check_files(&self) {
         let state = self.lock();
         // A deletion closes the partition and takes the lock before it renames the directory.
         let is_in_use = !self.closed.load(Ordering::Acquire) && self.current_log.load().disk.failure_kind().is_none();
-        is_in_use && state.replica.log().is_unlinked() && !self.unlinked.swap(true, Ordering::AcqRel)
+        if is_in_use && state.replica.log().is_unlinked() && !self.unlinked.swap(true, Ordering::AcqRel) {
+            error!(topic = %self.topic, partition = %self.index, "the log's files were deleted; it takes no more records");
+        }
+        self.is_file_check_due.store(false, Ordering::Release);
+    }
+
+    /// Leaves [`Partition::check_files`] to the next append, so that an idle partition costs no system call.
+    pub(crate) fn postpone_file_check(&self) {
+        self.is_file_check_due.store(true, Ordering::Release);
+    }
+
+    #[inline]
+    fn check_files_if_due(&self) {
+        if self.is_file_check_due.load(Ordering::Acquire) {
+            self.check_files();
+        }
+    }
+
+    /// As [`PartitionLog::is_at_rest`], without the lock.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        self.is_at_rest.load(Ordering::Acquire)
     }
 
     /// Returns the partition's log directory.
@@ -476,6 +502,9 @@ impl Partition {
         let has_stabilized = self.unstable_from.swap(unstable, Ordering::AcqRel) != unstable;
         let high_watermark = state.replica.high_watermark().get();
         let has_committed = self.high_watermark.swap(high_watermark, Ordering::AcqRel) != high_watermark;
+        self.is_at_rest
+            .store(state.replica.log().is_at_rest(), Ordering::Release);
+
         let (mut woken, mut watchers, mut sync) = (Vec::new(), Vec::new(), false);
         for effect in std::mem::take(&mut state.effects) {
             match effect {

@@ -249,6 +249,13 @@ impl<D: Disk> PartitionLog<D> {
         unsynced > 0 && (unsynced >= self.options.flush_messages || waited >= self.options.flush_ms)
     }
 
+    /// Whether neither a sync nor the recovery point can become due before the log changes.
+    #[inline]
+    #[must_use]
+    pub fn is_at_rest(&self) -> bool {
+        self.is_synced() && !self.sync.holds_segments && !self.recovery_point_due()
+    }
+
     /// The offset to write into the directory's recovery point checkpoint: all below is durable.
     #[must_use]
     pub fn recovery_point(&self) -> Offset {

@@ -124,6 +124,11 @@ impl Partition {
         if (fetched.size_bytes() > 0 || truncates) && !self.has_room(self.internal) {
             return Err(FollowError::DiskFull);
         }
+        // Without its files it fetches no more, so the leader never counts these records as copied.
+        if fetched.size_bytes() > 0 {
+            self.check_files_if_due();
+        }
+
         let mut state = self.lock();
         let State { replica, effects, .. } = &mut *state;
         let (old_end, committed) = (replica.log().log_end_offset(), replica.high_watermark());

@@ -26,6 +26,7 @@ impl Partition {
         epoch: LeaderEpoch,
         now: Timestamp,
     ) -> Result<(), ErrorCode> {
+        self.check_files_if_due();
         if !self.accepts_records() {
             return Err(ErrorCode::KafkaStorageError);
         }

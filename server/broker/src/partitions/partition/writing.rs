@@ -107,6 +107,7 @@ impl Partition {
     }
 
     fn check_writable(&self, origin: Origin) -> Result<(), Refusal> {
+        self.check_files_if_due();
         if self.is_unlinked() {
             return Err(Refusal::new(
                 ErrorCode::KafkaStorageError,
