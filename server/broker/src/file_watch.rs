@@ -257,21 +257,13 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use model::record_batch::{BatchBuilder, BatchOptions};
     use model::{ErrorCode, LeaderEpoch};
     use storage::{LogOptions, Origin, Wait};
 
     use super::*;
-    use crate::fixture::{broker, lead};
+    use crate::fixture::{broker, lead, one_record};
 
     const SEGMENT: &str = "00000000000000000000.log";
-
-    /// A batch and its time.
-    fn one_record(broker: &Broker) -> (bytes::Bytes, model::Timestamp) {
-        let (mut builder, now) = (BatchBuilder::new(BatchOptions::default()), broker.clock().now());
-        builder.append(now, None, Some(b"v"), &[]).unwrap();
-        (builder.build().unwrap(), now)
-    }
 
     #[tokio::test]
     async fn a_checkpoint_of_epochs_that_cannot_be_written_is_a_fault_until_it_is_written() {

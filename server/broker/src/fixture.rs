@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use model::{BrokerId, Monotonic, Offset, PartitionIndex, TopicId, TopicName, Uuid};
+use bytes::Bytes;
+use model::record_batch::{BatchBuilder, BatchOptions};
+use model::{BrokerId, Monotonic, Offset, PartitionIndex, Timestamp, TopicId, TopicName, Uuid};
 use replication::{PartitionState, Replica};
 use storage::{LogOptions, PartitionLog};
 
@@ -50,4 +52,12 @@ pub(crate) fn leader(
     };
     partition.assign(alone, Monotonic::default());
     partition
+}
+
+/// A batch and its time.
+pub(crate) fn one_record(broker: &Broker) -> (Bytes, Timestamp) {
+    let now = broker.clock().now();
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(now, None, Some(b"v"), &[]).unwrap();
+    (builder.build().unwrap(), now)
 }

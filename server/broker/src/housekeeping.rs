@@ -265,11 +265,10 @@ pub(crate) async fn on_pool<T: Send + 'static>(
 #[cfg(test)]
 mod tests {
     use config::ServerProperties;
-    use model::record_batch::{BatchBuilder, BatchOptions};
     use storage::{LogOptions, Origin};
 
     use super::*;
-    use crate::fixture::{broker, lead};
+    use crate::fixture::{broker, lead, one_record};
 
     #[test]
     fn retention_runs_at_once_where_a_start_finds_a_full_disk() {
@@ -300,10 +299,7 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let broker = broker(temporary.path());
         let partition = lead(&broker, "a", LogOptions::default(), |_| {});
-        let now = broker.clock().now();
-        let mut builder = BatchBuilder::new(BatchOptions::default());
-        builder.append(now, None, Some(b"v"), &[]).unwrap();
-        let batch = builder.build().unwrap();
+        let (batch, now) = one_record(&broker);
         assert!(partition.is_at_rest());
 
         partition.append(&batch, Origin::Client, now, false).unwrap();

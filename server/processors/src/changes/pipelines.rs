@@ -251,7 +251,7 @@ impl Writer<'_> {
 
         match change.plan.action {
             PlanAction::None => Ok(()),
-            PlanAction::Update => self.store_stages(change, false).await,
+            PlanAction::Update => self.store_stages(change, None).await,
             PlanAction::Create => self.store_intent(change, Intent::Create).await,
             PlanAction::Replay => self.store_intent(change, Intent::Replay).await,
         }
@@ -267,13 +267,13 @@ impl Writer<'_> {
         record.unfinished = Some(intent);
         record.at_work_until_ms = change.earlier_rows.is_some().then(table_replay::at_work_until_ms);
 
-        if let Some(earlier) = plugins.pipeline(name).filter(|_| intent == Intent::Replay) {
-            let reading = inherited_orders::of_replay(plugins, &earlier, &change.record);
-            record.inherited_orders = self.keep_turn_during(reading).await;
-        }
-
-        // If this change fails, the next one must find the earlier topics and scripts to delete them.
         if let Some(earlier) = plugins.pipeline(name) {
+            if intent == Intent::Replay {
+                let reading = inherited_orders::of_replay(plugins, &earlier, &change.record);
+                record.inherited_orders = self.keep_turn_during(reading).await;
+            }
+
+            // If this change fails, the next one must find the earlier topics and scripts to delete them.
             record.topics.extend_from_slice(&earlier.record.topics);
             record.former_lookups.clone_from(&earlier.record.former_lookups);
             let mut modules = earlier.record.modules.clone();
@@ -302,7 +302,7 @@ impl Writer<'_> {
                 dismiss_inherited(plugins, &plugins.context, self, stage).await?;
             }
         }
-        self.store_stages(change, true).await?;
+        self.store_stages(change, Some(&intent)).await?;
         for (stage, deployment) in &change.stages {
             if deployment.from == From::Latest {
                 await_start(self, stage).await;
@@ -343,7 +343,10 @@ impl Writer<'_> {
         Ok(())
     }
 
-    async fn store_stages(&mut self, change: &Change, is_fresh: bool) -> Result<(), Error> {
+    /// With the `intent` of a creation or a replay, the stages start without state.
+    async fn store_stages(&mut self, change: &Change, intent: Option<&StoredPipeline>) -> Result<(), Error> {
+        let is_fresh = intent.is_some();
+
         // The ids come from the controller, because a broker that is behind may still show the topics of the last run.
         let mut ids = BTreeMap::new();
         for topic in &change.plan.create_topics {
@@ -367,13 +370,11 @@ impl Writer<'_> {
         }
         self.note_changes(&noted, is_fresh).await?;
 
-        let name = &change.plan.name;
         let mut record = change.record.clone();
-        if is_fresh {
-            let intent = self.plugins.find_pipeline(name)?.record;
+        if let Some(intent) = intent {
             record.inherited_orders.clone_from(&intent.inherited_orders);
         }
-        self.write_pipeline(name, Some(&record), &stages).await
+        self.write_pipeline(&change.plan.name, Some(&record), &stages).await
     }
 }
 

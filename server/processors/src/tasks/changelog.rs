@@ -162,9 +162,10 @@ pub(crate) fn progress_of(record: &Record) -> Option<Progress> {
 
 /// Whether a task with these options and this input can take over kept state. `None` unless `record` is a progress record.
 pub(crate) fn check_kept(record: Record, options: &TaskOptions, input: TopicId) -> Option<Result<(), &'static str>> {
-    let (record, named) = read(record).ok()?;
-    let value = record.value.filter(|_| record.key == ChangelogKey::Progress.encode())?;
-    Some(if Progress::decode(value).ok()?.adopted_by(options).is_none() {
+    let progress = progress_of(&record)?;
+    let (_, named) = read(record).ok()?;
+
+    Some(if progress.adopted_by(options).is_none() {
         Err("the kept state is for another kind of processor, or for other window, join, table or emit settings")
     } else if named.is_some_and(|named| !is_of(&named, input)) {
         Err("the kept state is for another input, or the input was deleted and recreated")
