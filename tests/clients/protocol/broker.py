@@ -141,6 +141,14 @@ class Broker:
         self.send(api, version, **fields)
         return self.receive()
 
+    def call_together(self, requests):
+        """Sends all (api, version, fields) in one write, and returns their responses."""
+        codecs = [Codec(api, version) for api, version, _ in requests]
+        frames = [codec.encode_request(fields) for codec, (_, _, fields) in zip(codecs, requests)]
+        self._socket.sendall(b"".join(struct.pack(">i", len(frame)) + frame for frame in frames))
+
+        return [codec.decode_response(self._stream.read(int.from_bytes(self._stream.read(4)))) for codec in codecs]
+
     def responds_within(self, seconds):
         return bool(select.select([self._socket], [], [], seconds)[0])
 

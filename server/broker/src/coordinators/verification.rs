@@ -25,8 +25,8 @@ const RETRY_WAIT_MAX: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// The partitions that a producer wants to write to in its transaction.
-pub(crate) struct Joining<'a> {
-    pub(crate) transactional_id: &'a Text,
+pub(crate) struct Joining {
+    pub(crate) transactional_id: Text,
     pub(crate) producer: Producer,
     pub(crate) partitions: Partitions,
     /// Whether the producer leaves it to the leader to add them, as in transactions V2.
@@ -55,7 +55,7 @@ impl Verdicts {
 }
 
 impl Coordinators {
-    pub(crate) async fn verify(&self, joining: &Joining<'_>) -> Verdicts {
+    pub(crate) async fn verify(&self, joining: &Joining) -> Verdicts {
         let topics = by_topic(&joining.partitions).into_iter();
         let topics = topics.map(|(name, partitions)| AddPartitionsToTxnTopic {
             name,
@@ -75,7 +75,7 @@ impl Coordinators {
         });
         let retry_end = Instant::now() + RETRY_WAIT_MAX;
         loop {
-            let verdicts = self.verify_once(joining.transactional_id, &request).await;
+            let verdicts = self.verify_once(&joining.transactional_id, &request).await;
             let is_early =
                 |all: &BTreeMap<_, ErrorCode>| all.values().any(|it| *it == ErrorCode::ConcurrentTransactions);
             if !verdicts.as_ref().is_ok_and(is_early) || Instant::now() >= retry_end {

@@ -21,6 +21,7 @@ use bytes::Bytes;
 use model::record_batch::{Batch, BatchError, BatchHeader, Compression, LENGTH_PREFIX_BYTES};
 use model::{ErrorCode, Offset};
 use network::{Answer, RequestContext};
+use protocol::Text;
 use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
@@ -49,6 +50,7 @@ const ACKS_ALL: i16 = -1;
 /// A request that has been started.
 struct Started {
     context: RequestContext,
+    transactional_id: Option<Text>,
     acks: i16,
     deadline: Instant,
     response: ProduceResponse,
@@ -91,6 +93,10 @@ pub(crate) async fn handle(
     for (context, request) in requests {
         started.push(accept(components, context, request, started.len(), &mut accepted).await);
     }
+    if accepted.iter().any(|batch| batch.is_transactional) {
+        Box::pin(transactional::verify(components, &mut started, &mut accepted)).await;
+    }
+
     // The sort is stable, so each partition's batches keep their order.
     accepted.sort_by_key(|accepted| Arc::as_ptr(&accepted.partition));
     let go_together = |one: &Accepted, next: &Accepted| {
@@ -119,6 +125,7 @@ async fn accept(
     let version = context.api_version;
     let mut started = Started {
         context,
+        transactional_id: request.transactional_id,
         acks: request.acks,
         // The timeout starts now, because a connection awaits its responses one at a time.
         deadline: Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)),
@@ -129,7 +136,6 @@ async fn accept(
     let broker = &components.broker;
     let now = broker.clock().now();
     let mut load_deadline = LoadDeadline::default();
-    let first_accepted = accepted.len();
     for (topic_at, topic) in request.topic_data.into_iter().enumerate() {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
@@ -137,7 +143,7 @@ async fn accept(
             let checked = async {
                 let (partition, batch) = check(broker, version, request.acks, &topic, data)?;
                 let is_transactional = BatchHeader::parse(&batch).is_ok_and(|it| it.attributes.is_transactional());
-                if is_transactional && request.transactional_id.is_none() {
+                if is_transactional && started.transactional_id.is_none() {
                     return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
                 }
                 check_writer(components, &started.context, &partition)?;
@@ -191,10 +197,6 @@ async fn accept(
             partition_responses,
             ..Default::default()
         });
-    }
-    if let Some(id) = &request.transactional_id {
-        let batches = accepted.split_off(first_accepted);
-        accepted.extend(Box::pin(transactional::verify(components, id, &mut started, batches)).await);
     }
     started
 }

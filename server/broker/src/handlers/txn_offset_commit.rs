@@ -92,7 +92,7 @@ async fn verify(
         return Ok(None);
     };
     let joining = Joining {
-        transactional_id: &request.transactional_id,
+        transactional_id: request.transactional_id.clone(),
         producer,
         partitions: [(OFFSETS_TOPIC.into(), index)].into(),
         adds: version >= FIRST_THAT_ADDS,

@@ -1,6 +1,10 @@
 //! Lets a transactional batch into a log only if its coordinator knows that the transaction includes the partition.
 
+use std::collections::BTreeMap;
+
 use coordinator::Producer;
+use coordinator::transaction::Partitions;
+use futures_util::future::join_all;
 use model::ErrorCode;
 use model::record_batch::BatchHeader;
 use protocol::Text;
@@ -16,54 +20,101 @@ const FIRST_WITH_ABORTABLE_ERROR: i16 = 11;
 /// The first version in which the producer leaves it to the leader to add the partition.
 const FIRST_THAT_ADDS: i16 = 12;
 
-/// Asks the coordinator about those of a request's batches that would open a transaction, and returns the batches that may
-/// be appended.
-pub(super) async fn verify(
+/// Asks the coordinators about the batches that would open a transaction, and keeps those that may be appended.
+///
+/// An answer can take a replicated write, and the connection reads no request meanwhile. The tasks of a node share their connection, so
+/// all producers are verified at the same time, each with one call.
+pub(super) async fn verify(components: &Components, requests: &mut [Started], batches: &mut Vec<Accepted>) {
+    let mut joinings = Joinings::default();
+    retain(components, requests, batches, |batch, request| {
+        joinings.add(batch, request)
+    });
+
+    let calls = joinings
+        .all
+        .iter()
+        .map(|joining| components.coordinators.verify(joining));
+    let verdicts = join_all(calls).await;
+
+    retain(components, requests, batches, |batch, request| {
+        match joinings.by_request.get(&batch.position.0) {
+            Some(&index) => judge(&verdicts[index], batch, request.context.api_version),
+            None => Ok(()),
+        }
+    });
+}
+
+/// Refuses the batches that fail `check`.
+fn retain(
     components: &Components,
-    id: &Text,
-    started: &mut Started,
-    mut batches: Vec<Accepted>,
-) -> Vec<Accepted> {
-    let version = started.context.api_version;
-    let mut retain = |batches: &mut Vec<Accepted>, check: &mut dyn FnMut(&mut Accepted) -> Result<(), Refusal>| {
-        batches.retain_mut(|accepted| {
-            let checked = check(accepted).inspect_err(|refusal| {
-                note_outcome(components, accepted.sequence, Some(refusal));
-                started.refuse(accepted.position, refusal);
-            });
-            checked.is_ok()
-        });
-    };
-    let mut joining = None::<Joining<'_>>;
-    retain(&mut batches, &mut |accepted| {
-        let header = BatchHeader::parse(&accepted.batch).ok();
-        let Some(header) = header.filter(|_| accepted.is_transactional) else {
+    requests: &mut [Started],
+    batches: &mut Vec<Accepted>,
+    mut check: impl FnMut(&mut Accepted, &Started) -> Result<(), Refusal>,
+) {
+    batches.retain_mut(|batch| {
+        let request = &mut requests[batch.position.0];
+        let checked = check(batch, request);
+        if let Err(refusal) = &checked {
+            note_outcome(components, batch.sequence, Some(refusal));
+            request.refuse(batch.position, refusal);
+        }
+        checked.is_ok()
+    });
+}
+
+/// The calls to coordinators for the requests that have arrived together.
+#[derive(Default)]
+struct Joinings {
+    all: Vec<Joining>,
+    /// For the index of each request that needs a call, the index of that call.
+    by_request: BTreeMap<usize, usize>,
+}
+
+impl Joinings {
+    /// Gives the batch a guard if it would open a transaction in its partition.
+    fn add(&mut self, batch: &mut Accepted, request: &Started) -> Result<(), Refusal> {
+        let header = BatchHeader::parse(&batch.batch).ok().filter(|_| batch.is_transactional);
+        let (Some(header), Some(id)) = (header, &request.transactional_id) else {
             return Ok(());
         };
         let producer = Producer::from_wire(header.producer_id, header.producer_epoch);
         let producer = producer.ok_or(ErrorCode::InvalidProducerIdMapping)?;
-        accepted.guard = accepted.partition.begin_verification(&header)?;
-        if accepted.guard.is_some() {
-            let joining = joining.get_or_insert_with(|| Joining {
-                transactional_id: id,
-                producer,
-                partitions: Default::default(),
-                adds: version >= FIRST_THAT_ADDS,
-            });
-            if joining.producer != producer {
-                let message = "the request has transactional batches of several producers";
-                return Err(Refusal::new(ErrorCode::InvalidProducerIdMapping, message));
-            }
-            let (topic, index) = (accepted.partition.topic(), accepted.partition.index());
-            joining.partitions.insert((topic.to_string().into(), index.get()));
+
+        batch.guard = batch.partition.begin_verification(&header)?;
+        if batch.guard.is_none() {
+            return Ok(());
         }
+
+        let adds = request.context.api_version >= FIRST_THAT_ADDS;
+        let known = self.by_request.get(&batch.position.0).copied();
+        let index = known.unwrap_or_else(|| self.index_of(id, producer, adds));
+        self.by_request.insert(batch.position.0, index);
+        if self.all[index].producer != producer {
+            let message = "the request has transactional batches of several producers";
+            return Err(Refusal::new(ErrorCode::InvalidProducerIdMapping, message));
+        }
+
+        let partition = (
+            batch.partition.topic().to_string().into(),
+            batch.partition.index().get(),
+        );
+        self.all[index].partitions.insert(partition);
         Ok(())
-    });
-    if let Some(joining) = joining {
-        let verdicts = components.coordinators.verify(&joining).await;
-        retain(&mut batches, &mut |accepted| judge(&verdicts, accepted, version));
     }
-    batches
+
+    fn index_of(&mut self, id: &Text, producer: Producer, adds: bool) -> usize {
+        let is_same =
+            |known: &Joining| known.producer == producer && known.adds == adds && known.transactional_id == *id;
+        self.all.iter().position(is_same).unwrap_or_else(|| {
+            self.all.push(Joining {
+                transactional_id: id.clone(),
+                producer,
+                partitions: Partitions::new(),
+                adds,
+            });
+            self.all.len() - 1
+        })
+    }
 }
 
 /// With transactions V2, each transaction has its own epoch. Its first batch is missing unless the sequence begins at 0.
