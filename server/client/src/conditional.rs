@@ -104,7 +104,7 @@ impl Client {
             ..Default::default()
         };
         expect_offset(&mut data, batch.offset);
-        let request = Request::from(produce_request(&partition.topic, batch.topic_id, data, wait));
+        let request = Request::from(produce_request(&partition.topic, batch.topic_id, vec![data], wait));
         let response = self.call(context, Target::LeaderOf(partition.clone()), request).await?;
         let response = answer_of!(response, Produce);
         let mut rows = response.responses.iter().flat_map(|topic| &topic.partition_responses);

@@ -15,7 +15,8 @@
 //! - [`ProducerOptions::buffer_bytes_max`] limits the queued records. While the buffer is full, each lane still takes one group of
 //!   records at a time, so a stalled partition does not stop the others.
 //!
-//! A [`TransactionalProducer`] uses the same lanes. There, a batch that fails takes its transaction with it.
+//! A [`TransactionalProducer`] uses the same lanes. There, a batch that fails takes its transaction with it, and
+//! batches for one leader share a request.
 
 mod delivery;
 mod groups;
@@ -23,6 +24,7 @@ mod lane;
 mod markers;
 mod partitioner;
 mod session;
+mod shared_requests;
 #[cfg(test)]
 mod tests;
 mod transaction;

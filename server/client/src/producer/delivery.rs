@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::record_batch::{Batch, BatchBuilder, BatchError, BatchHeader, BatchOptions, BatchProducer, Compression};
-use model::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName};
+use model::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName, TopicPartition};
 use protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
+use protocol::messages::produce_response::PartitionProduceResponse;
 use protocol::{ApiKey, Request, Response, Text};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::lane::{Lane, Pending, ProducerPosition};
+use super::shared_requests::{self, Destination};
 use super::transaction::Transaction;
 use super::{Acknowledged, EncodedBatch, Inner, RecordError};
 use crate::admin::answer_of;
@@ -103,7 +104,7 @@ struct Parcel<'a> {
     content: Content<'a>,
     record_count: i32,
     deadline: Instant,
-    transaction: Option<&'a Transaction>,
+    transaction: Option<&'a Arc<Transaction>>,
 }
 
 #[derive(Clone, Copy)]
@@ -121,7 +122,7 @@ impl<'a> Parcel<'a> {
             content: Content::Records(batch),
             record_count: i32::try_from(batch.len()).expect("a batch holds fewer records than an int32 can count"),
             deadline: deadline.unwrap_or_else(Instant::now),
-            transaction: batch.first().and_then(|it| it.collector().transaction.as_deref()),
+            transaction: batch.first().and_then(|it| it.collector().transaction.as_ref()),
         }
     }
 }
@@ -162,7 +163,13 @@ impl Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let message = match &error {
+        Failure::from(&error)
+    }
+}
+
+impl From<&Error> for Failure {
+    fn from(error: &Error) -> Self {
+        let message = match error {
             Error::Refused { what, message, .. } => message.as_ref().unwrap_or(what).as_str().into(),
             other => other.to_string().into(),
         };
@@ -204,7 +211,7 @@ pub(super) async fn drive(producer: Arc<Inner>, lane: Arc<Lane>) {
 /// Delivers an encoded batch whole, once the lane is idle. Returns its base offset.
 pub(super) async fn deliver_encoded(
     producer: &Inner,
-    transaction: &Transaction,
+    transaction: &Arc<Transaction>,
     encoded: &EncodedBatch,
 ) -> Result<Offset, Error> {
     let wait = producer.options.delivery_wait_max;
@@ -517,17 +524,23 @@ async fn attempt(
             expect_offset(&mut partition, offset);
         }
     }
-    let request = produce_request(&lane.partition.topic, topic_id, partition, wait);
     let target = Target::LeaderOf(lane.partition.clone());
-    let response = match parcel.transaction {
-        None => client.call_within(context, target.clone(), Request::from(request), wait),
-        Some(transaction) => transaction.produce(target.clone(), request, wait),
+    let row = if let Some(transaction) = parcel.transaction {
+        let destination = Destination {
+            topic: lane.partition.topic.clone(),
+            topic_id,
+            leader: topic.partition(lane.partition.partition).and_then(|found| found.leader),
+        };
+        let answer = shared_requests::produce(transaction, destination, partition, wait).await;
+        answer.map_err(|error| Failure::from(&*error))?
+    } else {
+        let request = produce_request(&lane.partition.topic, topic_id, vec![partition], wait);
+        let response = client
+            .call_within(context, target.clone(), request.into(), wait)
+            .await?;
+        let row = rows_of(response)?.remove(&lane.partition.partition.get());
+        row.ok_or_else(|| lacking_row(&lane.partition))?
     };
-    let response = response.await?;
-    let Response::Produce(response) = response else {
-        return Err(unexpected(ApiKey::Produce).into());
-    };
-    let row = only_row(lane, response)?;
     if row.error_code == ErrorCode::None.code() {
         return appended(lane, &row);
     }
@@ -548,7 +561,7 @@ async fn attempt(
 async fn identity(
     producer: &Inner,
     lane: &Lane,
-    transaction: Option<&Transaction>,
+    transaction: Option<&Arc<Transaction>>,
     left: Duration,
 ) -> Result<Identity, Failure> {
     let Some(transaction) = transaction else {
@@ -577,17 +590,17 @@ async fn check_topic_id(producer: &Inner, encoded: &EncodedBatch, left: Duration
     })
 }
 
-/// A request for one partition that waits for all in-sync replicas.
+/// A request for one topic that waits for all in-sync replicas.
 pub(crate) fn produce_request(
     name: &TopicName,
     id: TopicId,
-    data: PartitionProduceData,
+    partition_data: Vec<PartitionProduceData>,
     wait: Duration,
 ) -> ProduceRequest {
     let topic = TopicProduceData {
         name: Text::from(name.as_str()),
         topic_id: id,
-        partition_data: vec![data],
+        partition_data,
         ..Default::default()
     };
     ProduceRequest {
@@ -663,15 +676,18 @@ fn stamp(bytes: &[u8], at: ProducerPosition) -> Result<Bytes, BatchError> {
     Ok(Bytes::from([&header.to_bytes()[..], batch.payload()].concat()))
 }
 
-fn only_row(lane: &Lane, response: ProduceResponse) -> Result<PartitionProduceResponse, Error> {
-    let index = lane.partition.partition.get();
-    let rows = response
-        .responses
-        .into_iter()
-        .flat_map(|topic| topic.partition_responses);
-    rows.into_iter()
-        .find(|row| row.index == index)
-        .ok_or_else(|| Error::lacking(ApiKey::Produce, format!("partition {}", lane.partition)))
+/// The rows of the response to a request for one topic, by partition.
+pub(super) fn rows_of(response: Response) -> Result<BTreeMap<i32, PartitionProduceResponse>, Error> {
+    let Response::Produce(response) = response else {
+        return Err(unexpected(ApiKey::Produce));
+    };
+    let topics = response.responses.into_iter();
+    let rows = topics.flat_map(|topic| topic.partition_responses);
+    Ok(rows.map(|row| (row.index, row)).collect())
+}
+
+pub(super) fn lacking_row(partition: &TopicPartition) -> Error {
+    Error::lacking(ApiKey::Produce, format!("partition {partition}"))
 }
 
 fn appended(lane: &Lane, row: &PartitionProduceResponse) -> Result<Appended, Failure> {

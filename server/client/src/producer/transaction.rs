@@ -22,6 +22,7 @@ use tokio::time::{Instant, timeout};
 
 use super::delivery::{Identity, UNKNOWN_TOPIC_WAIT_MAX};
 use super::session::{Protocol, Session};
+use super::shared_requests::ReadyBatches;
 use crate::admin::answer_of;
 use crate::group_member::{Commit, MemberGeneration};
 use crate::retry::Retry;
@@ -53,6 +54,7 @@ pub(super) struct Transaction {
     added: tokio::sync::Mutex<BTreeSet<TopicPartition>>,
     /// The partitions of the lanes that wait for that lock. One request adds them all.
     wanted: Mutex<BTreeSet<TopicPartition>>,
+    pub(super) ready_batches: ReadyBatches,
 }
 
 #[derive(Default)]
@@ -93,6 +95,7 @@ impl Transaction {
             state: watch::Sender::new(State::default()),
             added: tokio::sync::Mutex::default(),
             wanted: Mutex::default(),
+            ready_batches: ReadyBatches::default(),
         })
     }
 

@@ -106,6 +106,68 @@ async fn records_and_offsets_take_effect_only_with_the_commit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn batches_for_one_leader_share_a_request_and_keep_their_own_outcomes() {
+    for flavor in FLAVORS {
+        let (node, mut producer) = start(flavor).await;
+        node.state().forbidden_value = Some("bad".into());
+        write(&producer, &[(2, "a")]).await;
+
+        let lenient = producer.producer().allowing_rejections();
+        let outcomes = send(&lenient, &[(0, "b"), (1, "bad"), (2, "c")]).await.unwrap();
+        producer.commit().await.unwrap();
+
+        let offsets = outcomes
+            .into_iter()
+            .map(|outcome| outcome.map(|written| written.offset.get()));
+        let offsets = Vec::from_iter(offsets.map(|offset| offset.map_err(|error| error.code)));
+        assert_eq!(offsets, [Ok(0), Err(ErrorCode::InvalidRecord), Ok(1)], "{flavor:?}");
+        assert_eq!(node.asked(ApiKey::Produce), 2, "{flavor:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shared_request_without_a_response_leaves_all_its_outcomes_open() {
+    for flavor in FLAVORS {
+        let (node, mut producer) = start(flavor).await;
+        node.fail_next(ApiKey::Produce, [Fault::CloseAfter]);
+
+        let outcomes = send(producer.producer(), &[(0, "a"), (1, "b")]).await.unwrap();
+
+        assert!(outcomes.into_iter().all(|outcome| outcome.unwrap_err().outcome_open));
+        producer.commit().await.unwrap_err();
+        assert_eq!([0, 1].map(|index| node.committed_values(index)), [NOTHING; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shared_request_that_times_out_is_repeated_and_writes_each_batch_once() {
+    for flavor in FLAVORS {
+        let (node, mut producer) = start(flavor).await;
+        node.fail_next(ApiKey::Produce, [Fault::RefuseAfter(ErrorCode::RequestTimedOut)]);
+
+        write(&producer, &[(0, "a"), (1, "b"), (2, "c")]).await;
+        producer.commit().await.unwrap();
+
+        let values = [0, 1, 2].map(|index| node.committed_values(index));
+        assert_eq!(values, [["a"], ["b"], ["c"]], "{flavor:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn batches_beyond_a_mebibyte_get_another_request() {
+    for (value_bytes, requests) in [(300_000, 1), (400_000, 2), (1_100_000, 3)] {
+        let (node, mut producer) = start(Flavor::V2).await;
+        let value = "x".repeat(value_bytes);
+
+        write(&producer, &[(0, &value), (1, &value), (2, &value)]).await;
+        producer.commit().await.unwrap();
+
+        assert_eq!(node.asked(ApiKey::Produce), requests, "{value_bytes}");
+        assert!((0..3).all(|index| node.committed_values(index) == [value.as_str()]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_empty_transaction_takes_no_request() {
     for flavor in FLAVORS {
         let (node, mut producer) = start(flavor).await;
