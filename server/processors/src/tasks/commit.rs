@@ -58,7 +58,7 @@ impl Job {
             mut dead_letters,
             late,
             refusals,
-            progress,
+            mut progress,
         } = delivery;
         if let Some(budget) = self.budget(QuotaKind::ProducedBytes) {
             budget.charge(
@@ -103,12 +103,12 @@ impl Job {
         let mut refused = Vec::new();
         for (index, output) in (0..).zip(outputs) {
             letters.extend(output.letters);
-            self.deliver_results(output.topic, output.results, emit, &mut letters)
+            self.deliver_results(output.topic, output.results, emit, &mut progress, &mut letters)
                 .await?;
             refused.resize(letters.len() - before, index);
         }
         if let Some(header) = progress {
-            self.deliver_progress(header).await?;
+            self.deliver_progress(&header).await?;
         }
         self.deliver_letters(&self.name.dead_letter_topic(), letters).await?;
         if let Some(topic) = &self.deployment.late_topic {
@@ -258,11 +258,14 @@ impl Job {
     }
 
     /// Writes results to an output topic. Permanently rejected results become dead letters.
+    ///
+    /// Clears `progress` if its records were written in the same batches, which saves a replicated write for each partition.
     async fn deliver_results(
         &self,
         output: &TopicName,
         results: Vec<ResultRow>,
         emit: Option<Emit>,
+        progress: &mut Option<Header>,
         letters: &mut Vec<ProduceRecord>,
     ) -> Result<(), Halt> {
         if results.is_empty() {
@@ -278,9 +281,26 @@ impl Job {
             let reason = format!("topic {output} has no partition {partition}");
             letters.push(self.refuse(&result, encoder.record(&result), output, &reason));
         }
+
+        // Without a transaction, readers could see the progress although a result has failed.
+        let trailing = match progress {
+            Some(header) if *output == self.deployment.output && self.task_log.has_transactions() => {
+                progress_records(header, partitions)
+            }
+            _ => Vec::new(),
+        };
         let producer = self.output_producer();
-        let sent = producer.send_each(output, results.len(), |index, slot| encoder.fill(&results[index], slot));
-        let outcomes = sent.await.map_err(|error| cannot_send(output, &error))?;
+        let sent = producer.send_each(output, results.len() + trailing.len(), |index, slot| {
+            match results.get(index) {
+                Some(result) => encoder.fill(result, slot),
+                None => fill_progress(&trailing[index - results.len()], slot),
+            }
+        });
+        let mut outcomes = sent.await.map_err(|error| cannot_send(output, &error))?;
+        if !trailing.is_empty() && outcomes.split_off(results.len()).iter().all(Result::is_ok) {
+            *progress = None;
+        }
+
         // Only the outcomes after the last accepted result count as consecutive rejections.
         let last_accepted = outcomes.iter().rposition(Result::is_ok);
         for (index, (outcome, result)) in outcomes.iter().zip(&results).enumerate() {
@@ -317,16 +337,9 @@ impl Job {
     }
 
     /// Writes a stage's progress record to every partition of its repartition topic.
-    async fn deliver_progress(&self, header: Header) -> Result<(), Halt> {
-        let (output, headers) = (&self.deployment.output, own_headers(&[header]));
-        let mut records = Vec::new();
-        for partition in 0..self.partitions(output).await? {
-            records.push(ProduceRecord {
-                partition: Some(PartitionIndex::new(partition)),
-                headers: headers.clone(),
-                ..ProduceRecord::default()
-            });
-        }
+    async fn deliver_progress(&self, header: &Header) -> Result<(), Halt> {
+        let output = &self.deployment.output;
+        let records = progress_records(header, self.partitions(output).await?);
         let outcomes = self.send(output, records).await?;
         match outcomes.into_iter().find_map(Result::err) {
             Some(error) => Err(cannot_write(output, error.code, error)),
@@ -529,6 +542,25 @@ pub(super) fn cannot_send(topic: &TopicName, error: &client::Error) -> Halt {
 
 pub(super) fn cannot_write(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> Halt {
     Halt::Again(write_failure(topic, code, error))
+}
+
+/// One for each partition.
+fn progress_records(header: &Header, partitions: i32) -> Vec<ProduceRecord> {
+    let headers = own_headers(std::slice::from_ref(header));
+    let record = |partition| ProduceRecord {
+        partition: Some(PartitionIndex::new(partition)),
+        headers: headers.clone(),
+        ..ProduceRecord::default()
+    };
+    (0..partitions).map(record).collect()
+}
+
+fn fill_progress(record: &ProduceRecord, slot: RecordSlot<'_>) -> Filled {
+    let headers = record
+        .headers
+        .iter()
+        .map(|header| (&header.key[..], header.value.as_deref()));
+    slot.fill(record.partition, None, None, None, headers)
 }
 
 fn write_failure(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> String {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{CallContext, Isolation, Start};
+use client::{CallContext, FetchLimits, Isolation, Start};
 use deployment::Deployment;
 use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use deployment::running::{TaskPhase, TaskStatus};
@@ -106,6 +106,31 @@ fn a_pipeline_waits_for_its_table_and_goes_on_after_its_topic_was_trimmed() {
             .await;
         let task = await_status(&node, READER, is_done).await;
         assert_eq!((task.tally.counts.read(), task.tally.counts.deleted_unread), (3, 0));
+        node.stop().await;
+    });
+}
+
+#[test]
+fn a_result_and_the_progress_of_its_commit_are_one_batch() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics(&["orders"]);
+        order(&node, 1, 3).await;
+        // The reader lacks its table, so it deletes nothing. The writer's first output commits at once.
+        deploy_revenue(&node).await;
+        await_status(&node, "p.source", |task| task.processed == 1).await;
+
+        let (context, repartition) = (CallContext::anonymous(), partition_of("p.aggregate.repartition", 0));
+        let one_batch = FetchLimits {
+            bytes_max: 1,
+            ..FetchLimits::default()
+        };
+        let fetched = node.client.fetch(&context, &repartition, Start::Earliest, &one_batch);
+        let records = fetched.await.unwrap().records;
+
+        let has_key = Vec::from_iter(records.iter().map(|record| record.key.is_some()));
+        assert_eq!(has_key, [true, false]);
         node.stop().await;
     });
 }
