@@ -17,6 +17,8 @@ Findings = Iterator[str]
 Cases = Iterator[tuple[str, Iterable[str]]]
 
 TIMEOUT_SECONDS = 60
+# Three nodes each compile all recorded modules. Beside other tests, that takes over a minute on two cores.
+LOADING_SECONDS = 300
 SETTINGS = {
     # A recording gets older every day. Nothing in it may expire.
     "log.retention.ms": "-1",
@@ -38,7 +40,7 @@ class Node(harness.Millstream):
     def connect(self):
         """Waits until the node serves all topics."""
         for path in ("/health/ready", "/api/v1/modules"):
-            harness.wait_for(lambda path=path: self.request("GET", path)[0] == 200, f"{path} returns 200")
+            harness.wait_for(lambda path=path: self.request("GET", path)[0] == 200, f"{path} returns 200", LOADING_SECONDS)
         self.client_config = {"bootstrap.servers": self.bootstrap, "log_level": 0}
         self.admin = AdminClient(self.client_config)
         for topic in self.topics():
