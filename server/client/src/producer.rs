@@ -264,15 +264,7 @@ impl Producer {
         let (count, mut records) = (records.len(), records);
         self.send_each(topic, count, move |index, slot| {
             // The caller's bytes are freed as they are copied.
-            let it = std::mem::take(&mut records[index]);
-            let headers = it.headers.iter().map(|it| (&it.key[..], it.value.as_deref()));
-            slot.fill(
-                it.partition,
-                it.timestamp,
-                it.key.as_deref(),
-                it.value.as_deref(),
-                headers,
-            )
+            slot.fill_with(&std::mem::take(&mut records[index]))
         })
     }
 

@@ -317,7 +317,7 @@ impl Plugins {
         let layout = self.placement.layout();
         let mut ids = deployment.inputs().map(|name| Some(layout.topic(name.as_str())?.id));
         let input = input_id(ids.next()??, ids.next().map_or(Some(None), |id| id.map(Some))?);
-        let checked = check_kept(record.clone(), &check::options(deployment).ok()?, input)?;
+        let checked = check_kept(record, &check::options(deployment).ok()?, input)?;
         Some(checked.map_err(|reason| DeploymentError::OrphansState(reason.to_owned())))
     }
 

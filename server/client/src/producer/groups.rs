@@ -10,7 +10,7 @@ use model::record_batch::put_content;
 use model::{ErrorCode, PartitionIndex, Timestamp, partition_for_key};
 
 use super::lane::Collector;
-use super::{Inner, LANES_IDLE_MAX, RecordError};
+use super::{Inner, LANES_IDLE_MAX, ProduceRecord, RecordError};
 use crate::Topic;
 use crate::clock::now;
 
@@ -58,7 +58,20 @@ impl Encoded {
 }
 
 impl RecordSlot<'_> {
-    /// The arguments are the fields of a [`ProduceRecord`](super::ProduceRecord).
+    #[inline]
+    #[must_use]
+    pub fn fill_with(self, record: &ProduceRecord) -> Filled {
+        let headers = record.headers.iter();
+        self.fill(
+            record.partition,
+            record.timestamp,
+            record.key.as_deref(),
+            record.value.as_deref(),
+            headers.map(|header| (&header.key[..], header.value.as_deref())),
+        )
+    }
+
+    /// The arguments are the fields of a [`ProduceRecord`].
     #[inline]
     pub fn fill<'h>(
         self,

@@ -32,7 +32,7 @@ pub(super) struct Destination {
     pub(super) leader: Option<BrokerId>,
 }
 
-/// The batches that wait for their request. A lane has at most one, and each destination here has a task that will send.
+/// The batches that wait for their request. A lane has at most one. While a destination has any, one task is about to take them.
 #[derive(Default)]
 pub(super) struct ReadyBatches(Mutex<BTreeMap<Destination, VecDeque<ReadyBatch>>>);
 

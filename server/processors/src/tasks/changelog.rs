@@ -153,18 +153,21 @@ pub(super) fn is_of(named: &[u8], input: TopicId) -> bool {
 
 /// `None` unless `record` is a valid progress record.
 pub(crate) fn progress_of(record: &Record) -> Option<Progress> {
+    read_progress(record).map(|(progress, _)| progress)
+}
+
+/// Also returns the topic id that the record names.
+fn read_progress(record: &Record) -> Option<(Progress, Option<Bytes>)> {
     if record.key != Some(ChangelogKey::Progress.encode()) {
         return None;
     }
-    let (record, _) = read(record.clone()).ok()?;
-    Progress::decode(record.value?).ok()
+    let (record, named) = read(record.clone()).ok()?;
+    Some((Progress::decode(record.value?).ok()?, named))
 }
 
 /// Whether a task with these options and this input can take over kept state. `None` unless `record` is a progress record.
-pub(crate) fn check_kept(record: Record, options: &TaskOptions, input: TopicId) -> Option<Result<(), &'static str>> {
-    let progress = progress_of(&record)?;
-    let (_, named) = read(record).ok()?;
-
+pub(crate) fn check_kept(record: &Record, options: &TaskOptions, input: TopicId) -> Option<Result<(), &'static str>> {
+    let (progress, named) = read_progress(record)?;
     Some(if progress.adopted_by(options).is_none() {
         Err("the kept state is for another kind of processor, or for other window, join, table or emit settings")
     } else if named.is_some_and(|named| !is_of(&named, input)) {

@@ -293,7 +293,7 @@ impl Job {
         let sent = producer.send_each(output, results.len() + trailing.len(), |index, slot| {
             match results.get(index) {
                 Some(result) => encoder.fill(result, slot),
-                None => fill_progress(&trailing[index - results.len()], slot),
+                None => slot.fill_with(&trailing[index - results.len()]),
             }
         });
         let mut outcomes = sent.await.map_err(|error| cannot_send(output, &error))?;
@@ -553,14 +553,6 @@ fn progress_records(header: &Header, partitions: i32) -> Vec<ProduceRecord> {
         ..ProduceRecord::default()
     };
     (0..partitions).map(record).collect()
-}
-
-fn fill_progress(record: &ProduceRecord, slot: RecordSlot<'_>) -> Filled {
-    let headers = record
-        .headers
-        .iter()
-        .map(|header| (&header.key[..], header.value.as_deref()));
-    slot.fill(record.partition, None, None, None, headers)
 }
 
 fn write_failure(topic: &TopicName, code: ErrorCode, error: impl std::fmt::Display) -> String {
