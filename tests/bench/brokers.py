@@ -11,13 +11,11 @@ import argparse
 import collections
 import contextlib
 import dataclasses
-import hashlib
 import itertools
 import json
 import os
 import pathlib
 import random
-import re
 import signal
 import statistics
 import subprocess
@@ -27,7 +25,7 @@ from collections.abc import Callable, Iterator
 
 import confluent_kafka
 
-from tests.bench import measure
+from tests.bench import measure, sides
 from tests.bench.clients import CLIENT_SECONDS_MAX, ClientError
 from tests.bench.cluster_clients import RECORD_OVERHEAD_BYTES, Flood
 from tests.bench.report import Group, Verdict, number, ratio_text, ratio_verdict, table
@@ -42,7 +40,6 @@ PRODUCED_RECORDS, PIPELINE_RECORDS, USERS = 3_000_000, 1_000_000, 100_000
 # With `emit: update`, every record crosses the repartition topic whole, and has a result.
 STEPS = [{"key": "value.user"}, {"aggregate": {"window": {"type": "global"}, "fields": {"n": "count()"}}}]
 POLL_SECONDS = 0.25
-REQUEST_COUNT = re.compile(r'^millstream_kafka_requests_total\{.*api="(\w+)".*\} (\S+)$', re.MULTILINE)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -68,14 +65,6 @@ class Sample:
         return sum(self.requests_by_api.values()) / self.records * 1e3
 
 
-def request_counts(cluster: Cluster) -> collections.Counter[str]:
-    counts: collections.Counter[str] = collections.Counter()
-    for node in cluster.nodes:
-        for api, count in REQUEST_COUNT.findall(node.text("GET", "/metrics")):
-            counts[api] += int(float(count))
-    return counts
-
-
 @contextlib.contextmanager
 def measuring(cluster: Cluster, profile: str | None) -> Iterator[Sample]:
     """The caller sets the sample's `records`."""
@@ -85,14 +74,14 @@ def measuring(cluster: Cluster, profile: str | None) -> Iterator[Sample]:
         perf = subprocess.Popen(["perf", "record", "-q", "-e", "cpu-clock", "-g", "-o", profile, "-p", ",".join(map(str, process_ids))])
 
     sample = Sample()
-    requests = request_counts(cluster)
+    requests = cluster.request_counts()
     cpu_seconds = sum(map(measure.cpu_seconds, process_ids))
     begin = time.monotonic()
     try:
         yield sample
         sample.seconds = time.monotonic() - begin
         sample.cpu_seconds = sum(map(measure.cpu_seconds, process_ids)) - cpu_seconds
-        sample.requests_by_api = dict((request_counts(cluster) - requests).most_common())
+        sample.requests_by_api = dict((cluster.request_counts() - requests).most_common())
     finally:
         if perf:
             perf.send_signal(signal.SIGINT)
@@ -116,10 +105,7 @@ def produce(cluster: Cluster, partitions: int, profile: str | None) -> Sample:
     # The first acknowledgements wait for the followers to begin fetching.
     flood.send(1)
 
-    # Makes the hypervisor provide the page cache beforehand. See Bench.run_producer.
-    ballast = cluster.directory / "ballast"
-    measure.fill(ballast, PRODUCED_RECORDS * (RECORD_BYTES + RECORD_OVERHEAD_BYTES) * REPLICAS)
-    ballast.unlink()
+    measure.provide_page_cache(cluster.directory, PRODUCED_RECORDS * (RECORD_BYTES + RECORD_OVERHEAD_BYTES) * REPLICAS)
 
     with measuring(cluster, profile) as sample:
         sample.records = flood.send(PRODUCED_RECORDS)
@@ -245,8 +231,7 @@ def arguments() -> argparse.Namespace:
 
 def main() -> int:
     options = arguments()
-    with open(harness.binary(), "rb") as binary:
-        build = hashlib.file_digest(binary, "sha256").hexdigest()
+    build = sides.build_digest()
     cases = list(itertools.starmap(Case, itertools.product(options.work, options.partitions, options.brokers)))
     samples = saved_samples(options.samples, build)
 

@@ -108,10 +108,7 @@ class Replication:
         flood = cluster_clients.Flood(topic, ports, self.record_bytes, self.batch_kib * KIB)
         # The first acknowledgements wait for the followers to begin fetching.
         flood.send(1)
-        # Makes the hypervisor provide the page cache beforehand. See Bench.run_producer.
-        ballast = nodes.directory / "ballast"
-        measure.fill(ballast, records * (self.record_bytes + cluster_clients.RECORD_OVERHEAD_BYTES) * len(NODE_IDS))
-        ballast.unlink()
+        measure.provide_page_cache(nodes.directory, records * (self.record_bytes + cluster_clients.RECORD_OVERHEAD_BYTES) * len(NODE_IDS))
 
         def clocks():
             spent = nodes.cpu_seconds(), nodes.compiler_seconds(), time.process_time()

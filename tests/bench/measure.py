@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import pathlib
 import statistics
 import time
 
@@ -79,6 +80,13 @@ def fill(path, size_bytes):
     with open(path, "wb", buffering=0) as file:
         for _ in range(size_bytes // len(block) + 1):
             file.write(block)
+
+
+def provide_page_cache(directory: pathlib.Path, size_bytes: int) -> None:
+    """Makes the hypervisor provide the memory for the next writes. See Bench.run_producer."""
+    ballast = directory / "ballast"
+    fill(ballast, size_bytes)
+    ballast.unlink()
 
 
 def cache(path):

@@ -5,6 +5,7 @@ lengthen the run.
 """
 
 import dataclasses
+import hashlib
 import os
 import pathlib
 import socket
@@ -110,6 +111,12 @@ def command(bootstrap, *words, text=None):
     """Runs Millstream's command line against any broker, and returns its output."""
     words = [harness.binary(), "--bootstrap", bootstrap, *words]
     return subprocess.run(words, input=text, check=True, capture_output=True, text=True).stdout.strip()
+
+
+def build_digest() -> str:
+    """Tells the saved samples of this binary from those of others."""
+    with open(harness.binary(), "rb") as binary:
+        return hashlib.file_digest(binary, "sha256").hexdigest()
 
 
 def build_floor():

@@ -13,6 +13,7 @@ A node dies with the thread that started it, so start nodes from the main thread
 """
 
 import base64
+import collections
 import os
 import pathlib
 import re
@@ -33,6 +34,7 @@ WAIT_SECONDS = 60
 POLL_SECONDS_MIN, POLL_SECONDS_MAX = 0.01, 0.1
 READY_LINE = "Kafka clients: "
 PANIC = re.compile(r"^.*(panicked at|fatal runtime error).*\n?.*", re.MULTILINE)
+REQUEST_COUNT = re.compile(r'^millstream_kafka_requests_total\{.*api="(\w+)".*\} (\S+)$', re.MULTILINE)
 SETTINGS = {**server.TEST_SETTINGS, "millstream.log.reserve.bytes": 0}
 
 
@@ -270,6 +272,14 @@ class Cluster:
     @property
     def bootstrap(self):
         return ",".join(node.bootstrap for node in self.brokers)
+
+    def request_counts(self) -> collections.Counter[str]:
+        """The Kafka requests that the running brokers have answered, by API. A node's calls to itself do not count."""
+        counts: collections.Counter[str] = collections.Counter()
+        for node in self.brokers:
+            for api, count in REQUEST_COUNT.findall(node.text("GET", "/metrics")):
+                counts[api] += int(float(count))
+        return counts
 
     def add(self, node_id, roles, settings=None, kind=Node):
         """Defines a node that joins through the controllers defined so far. The first controller founds a cluster."""

@@ -1,13 +1,13 @@
 """Runs a query as a Millstream pipeline."""
 
 import contextlib
-import hashlib
 import pathlib
 import re
 import signal
 import subprocess
 from collections.abc import Iterator
 
+from tests.bench import sides
 from tests.bench.clients import ClientError
 from tests.bench.nexmark import events, queries, usage
 from tests.bench.nexmark.backlog import RUN_SECONDS_MAX, Backlog
@@ -16,8 +16,7 @@ from tests.harness import server as harness
 
 def identities() -> dict[str, str]:
     """For each query, what a saved sample depends on."""
-    with open(harness.binary(), "rb") as binary:
-        build = hashlib.file_digest(binary, "sha256").hexdigest()
+    build = sides.build_digest()
     return {name: queries.digest(build, events.identity(), queries.pipeline(name)) for name in queries.NAMES}
 
 
