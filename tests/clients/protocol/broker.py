@@ -129,13 +129,10 @@ class Broker:
         self._socket.close()
 
     def send(self, api, version, **fields):
-        self._codec = Codec(api, version)
-        frame = self._codec.encode_request(fields)
-        self._socket.sendall(struct.pack(">i", len(frame)) + frame)
+        (self._codec,) = self._write([(api, version, fields)])
 
     def receive(self):
-        (size,) = struct.unpack(">i", self._stream.read(4))
-        return self._codec.decode_response(self._stream.read(size))
+        return self._read(self._codec)
 
     def call(self, api, version, **fields):
         self.send(api, version, **fields)
@@ -143,11 +140,17 @@ class Broker:
 
     def call_together(self, requests):
         """Sends all (api, version, fields) in one write, and returns their responses."""
+        return [self._read(codec) for codec in self._write(requests)]
+
+    def _write(self, requests):
         codecs = [Codec(api, version) for api, version, _ in requests]
         frames = [codec.encode_request(fields) for codec, (_, _, fields) in zip(codecs, requests)]
         self._socket.sendall(b"".join(struct.pack(">i", len(frame)) + frame for frame in frames))
+        return codecs
 
-        return [codec.decode_response(self._stream.read(int.from_bytes(self._stream.read(4)))) for codec in codecs]
+    def _read(self, codec):
+        (size,) = struct.unpack(">i", self._stream.read(4))
+        return codec.decode_response(self._stream.read(size))
 
     def responds_within(self, seconds):
         return bool(select.select([self._socket], [], [], seconds)[0])

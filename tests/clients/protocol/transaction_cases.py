@@ -1,7 +1,7 @@
 """The transaction coordinator. Epochs in the tables are relative to the producer's epoch before the request."""
 
-from tests.clients.protocol.batches import TRANSACTIONAL, batch, now
-from tests.clients.protocol.broker import TIMEOUT_MS, Error, final_answer
+from tests.clients.protocol.batches import now
+from tests.clients.protocol.broker import Error, final_answer
 from tests.clients.protocol.transactions import (
     ABORT,
     ABORTED,
@@ -17,6 +17,7 @@ from tests.clients.protocol.transactions import (
     ends,
     group_offset,
     partition_errors,
+    produce_together,
     producer_in,
 )
 from tests.clients.python.suite import Suite, equal, eventually, name
@@ -248,12 +249,6 @@ def produce_requests_that_arrive_together_are_verified_each_for_its_own_producer
     verified = Producer(broker, V1).start()
     equal([OK], verified.add_partitions({topic: [1]}), "AddPartitionsToTxn")
 
-    def request(producer, partition, sequence):
-        records = batch(flags=TRANSACTIONAL, producer=(producer.id, producer.epoch, sequence))
-        data = [{"Name": topic, "PartitionData": [{"Index": partition, "Records": records}]}]
-        fields = {"TransactionalId": producer.transactional_id, "Acks": -1, "TimeoutMs": TIMEOUT_MS, "TopicData": data}
-        return "produce", producer.protocol.produce, fields
-
     # The producer, the partition, the sequence, the error and the offset.
     rows = (
         (adding, 0, 0, OK, 0),
@@ -263,10 +258,9 @@ def produce_requests_that_arrive_together_are_verified_each_for_its_own_producer
         (verified, 1, 0, OK, 0),
         (adding, 0, 1, OK, 1),
     )
-    responses = broker.call_together([request(*row[:3]) for row in rows])
+    results = produce_together(broker, topic, [row[:3] for row in rows])
 
-    results = [response["Responses"][0]["PartitionResponses"][0] for response in responses]
-    equal([row[3:] for row in rows], [(result["ErrorCode"], result["BaseOffset"]) for result in results], "results")
+    equal([row[3:] for row in rows], results, "results")
     equal([{topic: [0, 2]}, {}, {topic: [1]}], [producer.partitions() for producer in (adding, fenced, verified)], "partitions")
     adding.finish(COMMIT)
     verified.finish(COMMIT)

@@ -8,7 +8,7 @@ import copy
 import dataclasses
 
 from tests.clients.protocol.batches import TRANSACTIONAL, batch
-from tests.clients.protocol.broker import LATEST, READ_COMMITTED, Error, final_answer
+from tests.clients.protocol.broker import LATEST, READ_COMMITTED, TIMEOUT_MS, Error, final_answer
 from tests.clients.python.suite import equal, eventually, name
 
 TRANSACTION_KEY = 1
@@ -66,6 +66,20 @@ def partition_errors(topics):
     """The codes of an AddPartitionsToTxn result, ordered by topic and partition."""
     results = {(topic["Name"], it["PartitionIndex"]): it for topic in topics for it in topic["ResultsByPartition"]}
     return [results[key]["PartitionErrorCode"] for key in sorted(results)]
+
+
+def produce_together(broker, topic, batches):
+    """Sends a request for each (producer, partition, sequence) in one write. Returns the error and the offset of each."""
+
+    def request(producer, partition, sequence):
+        records = batch(flags=TRANSACTIONAL, producer=(producer.id, producer.epoch, sequence))
+        data = [{"Name": topic, "PartitionData": [{"Index": partition, "Records": records}]}]
+        fields = {"TransactionalId": producer.transactional_id, "Acks": -1, "TimeoutMs": TIMEOUT_MS, "TopicData": data}
+        return "produce", producer.protocol.produce, fields
+
+    responses = broker.call_together([request(*row) for row in batches])
+    results = [response["Responses"][0]["PartitionResponses"][0] for response in responses]
+    return [(result["ErrorCode"], result["BaseOffset"]) for result in results]
 
 
 class Producer:
