@@ -11,12 +11,13 @@ use client::Client;
 use config::{BrokerSettings, ServerProperties, Setting};
 use deployment::placement::Placement;
 use metadata::Replay;
-use metadata::image::FeaturesImage;
+use metadata::image::{ConfigResourceType, FeaturesImage};
 use model::{BrokerId, Offset, TopicId, Uuid};
 use network::{Answer, ApiVersionRange, Dispatch, DispatchFuture, RequestContext};
 use protocol::internal_records::metadata::register_broker_record::{BrokerEndpoint, BrokerFeature};
 use protocol::internal_records::metadata::{
-    FeatureLevelRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    ConfigRecord, FeatureLevelRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord,
+    TopicRecord,
 };
 use protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
 use protocol::{Request, Response};
@@ -273,6 +274,16 @@ impl TestBroker {
                 ..PartitionRecord::default()
             }),
         ]);
+    }
+
+    pub fn configure_topic(&self, topic: &str, key: &str, value: &str) {
+        self.tell([MetadataRecord::Config(ConfigRecord {
+            resource_type: ConfigResourceType::Topic.wire(),
+            resource_name: topic.into(),
+            name: key.into(),
+            value: Some(value.into()),
+            ..ConfigRecord::default()
+        })]);
     }
 
     pub fn delete_all_records(&self, topic: &str) {

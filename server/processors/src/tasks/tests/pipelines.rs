@@ -29,6 +29,7 @@ steps:
 to: revenue
 ";
 const READER: &str = "p.aggregate";
+const REPARTITION: &str = "p.aggregate.repartition";
 
 /// Creates all topics but that of the lookup.
 async fn deploy_revenue(node: &TestNode) {
@@ -88,7 +89,7 @@ fn a_pipeline_waits_for_its_table_and_goes_on_after_its_topic_was_trimmed() {
         let is_done = |task: &TaskStatus| task.processed == 3 && task.position == task.end_offset;
         let progress = await_status(&node, READER, is_done).await.stage.unwrap();
         assert_eq!(progress.closes_at_ms, Some(1_500_000_120_000));
-        let (context, repartition) = (CallContext::anonymous(), partition_of("p.aggregate.repartition", 0));
+        let (context, repartition) = (CallContext::anonymous(), partition_of(REPARTITION, 0));
         loop {
             let start = node
                 .client
@@ -121,18 +122,49 @@ fn a_result_and_the_progress_of_its_commit_are_one_batch() {
         deploy_revenue(&node).await;
         await_status(&node, "p.source", |task| task.processed == 1).await;
 
-        let (context, repartition) = (CallContext::anonymous(), partition_of("p.aggregate.repartition", 0));
-        let one_batch = FetchLimits {
-            bytes_max: 1,
-            ..FetchLimits::default()
-        };
-        let fetched = node.client.fetch(&context, &repartition, Start::Earliest, &one_batch);
-        let records = fetched.await.unwrap().records;
-
-        let has_key = Vec::from_iter(records.iter().map(|record| record.key.is_some()));
-        assert_eq!(has_key, [true, false]);
+        assert_eq!(repartitioned_batch(&node, 0).await, ["result", "progress"]);
         node.stop().await;
     });
+}
+
+#[test]
+fn a_rejected_result_does_not_take_the_progress_in_its_batch_with_it() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let node = TestNode::start(folder.path());
+        node.topics(&["orders", REPARTITION]);
+        node.broker.configure_topic(REPARTITION, "max.message.bytes", "2000");
+        let note = "x".repeat(3000);
+        let too_large = format!(r#"{{"at":1500000000002,"country":"fr","total":4,"note":"{note}"}}"#);
+        order(&node, 1, 3).await;
+        node.send("orders", "any", Some(too_large.into())).await;
+        order(&node, 3, 5).await;
+
+        // With `emit: update`, the writer passes each order on whole.
+        node.topics(&[PLUGINS_TOPIC, DEPLOYMENTS_TOPIC]);
+        deploy_pipeline(&node, &REVENUE.replace("emit: final", "emit: update")).await;
+        await_status(&node, "p.source", |task| task.processed == 3).await;
+
+        // The producer has halved the batch of four until the large result was alone.
+        assert_eq!(repartitioned_batch(&node, 0).await, ["result"]);
+        assert_eq!(repartitioned_batch(&node, 1).await, ["result", "progress"]);
+        assert_eq!(node.records("p.source-dead-letter").await.len(), 1);
+        node.stop().await;
+    });
+}
+
+/// The kinds of the records in the batch of the repartition topic that begins at `offset`.
+async fn repartitioned_batch(node: &TestNode, offset: i64) -> Vec<&'static str> {
+    let (context, partition) = (CallContext::anonymous(), partition_of(REPARTITION, 0));
+    let one_batch = FetchLimits {
+        bytes_max: 1,
+        ..FetchLimits::default()
+    };
+    let start = Start::Offset(Offset::new(offset));
+    let fetched = node.client.fetch(&context, &partition, start, &one_batch).await;
+
+    let records = fetched.unwrap().records.into_iter();
+    Vec::from_iter(records.map(|record| if record.key.is_some() { "result" } else { "progress" }))
 }
 
 const ENRICH: &str = "{ from: orders, steps: [{ lookup: { topic: customers, key: key, as: name } }], to: enriched }";
