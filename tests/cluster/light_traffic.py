@@ -43,19 +43,15 @@ def await_received(pipelines: Pipelines, count: int) -> dict:
     return pipelines.wait("count", f"has aggregated {count} clicks", lambda status: status["steps"][1]["received"] == count)
 
 
-def ends(pipelines: Pipelines, topic: str) -> list[int]:
-    return [partition["end"] for partition in pipelines.api("GET", f"topics/{topic}")["partitions"]]
-
-
 def written_beside_the_key(pipelines: Pipelines, topic: str, clicks: int) -> tuple[int, float]:
     """Sends clicks of one page one by one. Returns the most records that any other partition of `topic` got, and the seconds."""
-    begun, before = time.monotonic(), ends(pipelines, topic)
+    begun, before = time.monotonic(), pipelines.ends(topic)
     for number in range(clicks):
         click(pipelines, 0, "home", int(time.time() * 1000))
         await_received(pipelines, number + 1)
     pipelines.settle("count")
 
-    grown = sorted(end - earlier for end, earlier in zip(ends(pipelines, topic), before))
+    grown = sorted(end - earlier for end, earlier in zip(pipelines.ends(topic), before))
     return grown[-2], time.monotonic() - begun
 
 
@@ -70,7 +66,7 @@ def task_that_gets_no_records_commits_seldom(cluster: Cluster, _admin: Admin) ->
 @scenario
 def running_total_sends_few_progress_records(cluster: Cluster, _admin: Admin) -> None:
     pipelines = counting(cluster, RUNNING_TOTAL)
-    until(lambda: min(ends(pipelines, REPARTITION)), "all writers are silent", lambda end: end >= PARTITIONS)
+    until(lambda: min(pipelines.ends(REPARTITION)), "all writers are silent", lambda end: end >= PARTITIONS)
     offsets, seconds = written_beside_the_key(pipelines, REPARTITION, clicks=30)
 
     # The writer may fall silent every two seconds. Each progress record is followed by the marker of its transaction.

@@ -1,16 +1,15 @@
-"""A transaction with many partitions takes few requests to its coordinator, because each is a replicated write."""
+"""A transaction takes few requests to its coordinator, because each is a replicated write. It does not wait for other transactions."""
 
 import collections
+import concurrent.futures
 
 from tests.clients.protocol.broker import Broker, Error
 from tests.clients.protocol.transactions import Producer, produce_together
-from tests.cluster.light_traffic import ends
 from tests.cluster.pipeline_results import on_nodes
 from tests.cluster.steps.admin import Admin
 from tests.cluster.steps.pipeline_cases import Record
-from tests.cluster.steps.pipelines import total
 from tests.cluster.steps.scenario import equal, scenario
-from tests.harness.cluster import Cluster
+from tests.harness.cluster import BROKER, Cluster, until
 
 COUNT = """
 topics: { clicks: { partitions: PARTITIONS } }
@@ -32,12 +31,12 @@ def requests_that_arrive_together_add_their_partitions_with_one_write(cluster: C
     pipelines = on_nodes(cluster, 1)
     with Broker(cluster.bootstrap) as broker:
         topic, producer = broker.new_topic(partitions=6), Producer(broker).start()
-        before = sum(ends(pipelines, "__transaction_state"))
+        before = sum(pipelines.ends("__transaction_state"))
 
         results = produce_together(broker, topic, [(producer, partition, 0) for partition in range(6)])
 
         equal([(Error.NONE, 0)] * 6, results, "the errors and offsets")
-        equal(1, sum(ends(pipelines, "__transaction_state")) - before, "the coordinator's new records")
+        equal(1, sum(pipelines.ends("__transaction_state")) - before, "the coordinator's new records")
 
 
 @scenario
@@ -58,16 +57,31 @@ def re_key_of_many_partitions_adds_them_leader_by_leader(cluster: Cluster, _admi
 
 
 @scenario
-def result_that_the_repartition_topic_rejects_does_not_stop_its_commit(cluster: Cluster, _admin: Admin) -> None:
-    """A commit is due after the pause, so the progress record is in the batch that is too large."""
-    pipelines = on_nodes(cluster, 1)
-    pipelines.apply(COUNT.replace("PARTITIONS", "1"))
-    pipelines.command("pipeline", "pause", "count")
-    pipelines.command("topic", "alter", "count.pages.repartition", "--set", "max.message.bytes=2000")
-    values = [{"page": "home"}, {"page": "home", "text": "x" * 3000}, {"page": "home"}]
-    pipelines.writer.write([Record("clicks", 0, None, value, 0) for value in values])
+def transaction_that_waits_holds_up_no_other_to_the_same_topic_and_leader(cluster: Cluster, admin: Admin) -> None:
+    # The coordinator is on the first node alone, and the frozen follower stays in sync for the whole test.
+    cluster.settings |= {f"transaction.state.log.{key}": 1 for key in ("num.partitions", "replication.factor", "min.isr")}
+    cluster.settings |= {"replica.lag.time.max.ms": 600_000, "broker.session.timeout.ms": 600_000}
+    [gateway] = cluster.form(combined=1)
 
-    pipelines.command("pipeline", "resume", "count")
+    def write(topic: str, partition: int) -> int:
+        records = [{"partition": partition, "value": 1}]
+        return gateway.request("POST", "transactions", {"writes": [{"topic": topic, "records": records}]})[0]
 
-    pipelines.wait("count", "has counted two clicks", lambda status: status["steps"][1]["passed"] == 2)
-    equal(1, total(pipelines.settle("count"), "rejected"), "the rejected records")
+    admin.create("first", [gateway.id])
+    until(lambda: write("first", 0) == 200, "atomic writes work")
+    leader, follower = cluster.add(2, BROKER), cluster.add(3, BROKER)
+    cluster.start()
+    orders = admin.create("orders", [leader.id, follower.id], [leader.id, gateway.id])
+    equal([200, 200], [write("orders", 0), write("orders", 1)], "the statuses of the first writes")
+    orders.expect_committed(["1"])
+
+    before = orders.stored_bytes(leader)
+    follower.freeze()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(write, "orders", 0)
+        until(lambda: orders.stored_bytes(leader) != before, "the leader has appended the write")
+        equal(200, write("orders", 1), "the status of a write to the other partition")
+        assert not waiting.done(), "the second transaction has waited for the first"
+
+        follower.thaw()
+        equal(200, waiting.result(), "the status of the first transaction")

@@ -484,7 +484,7 @@ fn asked_wait(request: &Request) -> Duration {
 fn lane(request: &Request) -> Lane {
     match request {
         Request::Fetch(fetch) if fetch.max_wait_ms > 0 => Lane::LongPoll,
-        Request::Produce(_) => Lane::PerTopic,
+        Request::Produce(_) => Lane::Write,
         // These wait for other brokers.
         Request::ShareFetch(_)
         | Request::ShareAcknowledge(_)

@@ -1,5 +1,5 @@
 //! The connection pool. For each address, short requests share one connection and each long request gets its own. Writes share one for
-//! each topic.
+//! each topic and transaction.
 //!
 //! The next request that needs a broken connection replaces it. Failed connection attempts back off exponentially.
 
@@ -42,8 +42,8 @@ pub enum Lane {
     Exclusive,
     /// Like [`Lane::Exclusive`], with a limit of its own. Thousands can be answered at once, so their responses wait for memory.
     LongPoll,
-    /// For Produce, which waits for replication. A request queues only behind those for the same topic.
-    PerTopic,
+    /// For Produce, which waits for replication. A request queues only behind those for the same topic and transaction.
+    Write,
 }
 
 pub struct Pool {
@@ -58,14 +58,22 @@ struct Slot {
     exclusive: ExclusivePeers,
     long_polls: ExclusivePeers,
     writes: ExclusivePeers,
-    loans: Mutex<BTreeMap<WrittenTopic, Weak<Loan>>>,
+    loans: Mutex<BTreeMap<Borrower, Weak<Loan>>>,
     pacing: Mutex<ReconnectBackoff>,
 }
 
-/// A request names its topic by one of the two, or by both.
-type WrittenTopic = (TopicId, Text);
+/// What the writes that share a connection have in common.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Borrower {
+    /// A request names its topic by id, by name, or by both.
+    topic_id: TopicId,
+    topic: Text,
+    /// A leader reads no further request while the coordinator adds a partition to a transaction, which is a replicated write. On one
+    /// connection, the last of a node's tasks would wait for those of all others.
+    transactional_id: Option<Text>,
+}
 
-/// A connection that the writes to one topic have, for as long as any of them is under way.
+/// A connection that writes share, for as long as any of them is under way.
 struct Loan {
     slot: Arc<Slot>,
     peer: OnceCell<Peer>,
@@ -147,7 +155,7 @@ impl Pool {
             return result;
         }
         let slot = self.slot(address);
-        if lane == Lane::PerTopic {
+        if lane == Lane::Write {
             return self.write(&slot, request, version_max, wait).await;
         }
 
@@ -185,7 +193,7 @@ impl Pool {
         let connect = || async {
             match slot.writes.take_idle() {
                 Some(peer) => Ok(peer),
-                None => slot.open(self, Lane::PerTopic).await,
+                None => slot.open(self, Lane::Write).await,
             }
         };
 
@@ -252,16 +260,10 @@ impl Slot {
     }
 
     fn loan(self: &Arc<Self>, request: &Request) -> Arc<Loan> {
-        let first = match request {
-            Request::Produce(produce) => produce.topic_data.first(),
-            _ => None,
-        };
-        let topic = first
-            .map(|topic| (topic.topic_id, topic.name.clone()))
-            .unwrap_or_default();
+        let borrower = Borrower::of(request).unwrap_or_default();
 
         let mut loans = self.loans();
-        if let Some(loan) = loans.get(&topic).and_then(Weak::upgrade)
+        if let Some(loan) = loans.get(&borrower).and_then(Weak::upgrade)
             && loan.peer.get().is_none_or(Peer::is_open)
         {
             return loan;
@@ -273,11 +275,11 @@ impl Slot {
             unanswered: AtomicUsize::new(0),
         });
         loans.retain(|_, lent| lent.strong_count() > 0);
-        loans.insert(topic, Arc::downgrade(&loan));
+        loans.insert(borrower, Arc::downgrade(&loan));
         loan
     }
 
-    fn loans(&self) -> MutexGuard<'_, BTreeMap<WrittenTopic, Weak<Loan>>> {
+    fn loans(&self) -> MutexGuard<'_, BTreeMap<Borrower, Weak<Loan>>> {
         self.loans.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -313,6 +315,20 @@ impl Slot {
             },
         };
         opened
+    }
+}
+
+impl Borrower {
+    fn of(request: &Request) -> Option<Self> {
+        let Request::Produce(produce) = request else {
+            return None;
+        };
+        let first = produce.topic_data.first()?;
+        Some(Borrower {
+            topic_id: first.topic_id,
+            topic: first.name.clone(),
+            transactional_id: produce.transactional_id.clone(),
+        })
     }
 }
 

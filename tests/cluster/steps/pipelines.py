@@ -126,6 +126,9 @@ class Pipelines:
             except Unreachable as error:
                 raise ConnectionError(error) from None
 
+    def ends(self, topic: str) -> list[int]:
+        return [partition["end"] for partition in self.api("GET", f"topics/{topic}")["partitions"]]
+
     def status(self, name):
         return self.api("GET", f"pipelines/{name}/status")
 

@@ -22,8 +22,8 @@ const FIRST_THAT_ADDS: i16 = 12;
 
 /// Asks the coordinators about the batches that would open a transaction, and keeps those that may be appended.
 ///
-/// An answer can take a replicated write, and the connection reads no request meanwhile. The tasks of a node share their connection, so
-/// all producers are verified at the same time, each with one call.
+/// An answer can take a replicated write, and the connection reads no request meanwhile. So the requests that have arrived together are
+/// verified at the same time, with one call for each producer.
 pub(super) async fn verify(components: &Components, requests: &mut [Started], batches: &mut Vec<Accepted>) {
     let mut joinings = Joinings::default();
     retain(components, requests, batches, |batch, request| {
