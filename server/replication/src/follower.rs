@@ -70,6 +70,8 @@ pub(crate) struct Follower {
     copy_failed: Option<Timestamp>,
     /// Whether this leader has continued the log.
     has_appended: bool,
+    /// The first offset of the records that were saved last, until the caller has taken it.
+    pub(crate) saved_from: Option<Offset>,
 }
 
 impl Follower {
@@ -81,6 +83,7 @@ impl Follower {
             copy_began: None,
             copy_failed: None,
             has_appended: false,
+            saved_from: None,
         }
     }
 
@@ -183,7 +186,7 @@ impl Follower {
                     // The leader has never heard of an epoch if it has copied a gap in place of all its records.
                     let is_erased_epoch = high_watermark <= leader_end.end_offset && missed == MissedElection::Clean;
                     if !is_erased_epoch && target < log.log_end_offset() {
-                        log.save_tail(target, self.leader_epoch)?;
+                        self.save(log, target)?;
                     }
                     return Ok(restart(log, log.log_start_offset(), now, lower)?);
                 }
@@ -200,7 +203,7 @@ impl Follower {
     }
 
     fn truncate<D: Disk>(
-        &self,
+        &mut self,
         log: &mut PartitionLog<D>,
         target: Offset,
         committed: Offset,
@@ -213,11 +216,17 @@ impl Follower {
     }
 
     /// After an unclean election, the records from `from` on may be the last copy of acknowledged ones.
-    fn save_if_committed<D: Disk>(&self, log: &PartitionLog<D>, from: Offset, committed: Offset) -> io::Result<()> {
-        match from < committed {
-            true => log.save_tail(from, self.leader_epoch),
-            false => Ok(()),
+    fn save_if_committed<D: Disk>(&mut self, log: &PartitionLog<D>, from: Offset, committed: Offset) -> io::Result<()> {
+        if from < committed {
+            self.save(log, from)?;
         }
+        Ok(())
+    }
+
+    fn save<D: Disk>(&mut self, log: &PartitionLog<D>, from: Offset) -> io::Result<()> {
+        log.save_tail(from, self.leader_epoch)?;
+        self.saved_from = Some(from);
+        Ok(())
     }
 
     /// Whether the log may have records whose tombstones the leader no longer has. Otherwise the log is about to lack the same

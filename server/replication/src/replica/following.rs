@@ -75,6 +75,15 @@ impl<D: Disk> Replica<D> {
         Ok((self.durable_end() < log_end).then(|| self.fetchers.add(log_end, &mut self.numbers)))
     }
 
+    /// Returns the first offset of the records that [`Replica::on_fetched`] has saved to files since the last call. A compacted log
+    /// drops the records before that offset too, but copies them again from the leader.
+    pub fn take_saved_from(&mut self) -> Option<Offset> {
+        match &mut self.role {
+            Role::Follower(follower) => follower.saved_from.take(),
+            Role::Leader(_) | Role::Idle => None,
+        }
+    }
+
     /// For a follower that cannot fetch: deletes the records below `start`, where the log of the leader of `epoch` begins.
     ///
     /// # Errors

@@ -134,22 +134,31 @@ impl Partition {
         let (old_end, committed) = (replica.log().log_end_offset(), replica.high_watermark());
         let applied = replica.on_fetched(asked, fetched, now, &mut lower_checkpoints, effects);
         let offset = replica.log().log_end_offset();
+        let saved_from = replica.take_saved_from();
         self.high_watermark.fetch_min(offset.get(), Ordering::AcqRel);
         drop(lower_checkpoints);
         let synced = applied.map(|waiter| waiter.map(|waiter| state.await_result(waiter)));
         self.appended_bytes
             .fetch_add(fetched.size_bytes() as u64, Ordering::AcqRel);
         self.carry_out(state);
+
         let (topic, partition) = (&self.topic, self.index);
-        let is_unsaved = offset < committed && !self.reader().may_have_saved_tails();
-        if offset < old_end && (is_unsaved || matches!(fetched, Fetched::Records { .. })) {
-            warn!(%topic, %partition, %offset, %old_end, "the leader's compacted log cannot confirm this replica's records; copying the log again from this offset");
-        } else if offset < committed {
-            warn!(%topic, %partition, %offset, %committed, "truncated committed records that the new leader lacks; a copy is in the partition's *.truncated files");
-        } else if offset < old_end {
-            info!(%topic, %partition, %offset, %old_end, "truncated the log to match the leader's epochs");
+        match saved_from {
+            Some(offset) if offset < committed => {
+                warn!(%topic, %partition, %offset, %committed, "truncated committed records that the new leader lacks; a copy is in the partition's *.truncated files");
+            }
+            Some(offset) => {
+                warn!(%topic, %partition, %offset, "truncated records that the new leader lacks and that may have been committed; a copy is in the partition's *.truncated files");
+            }
+            None => {}
         }
+
         if offset < old_end {
+            if offset < saved_from.unwrap_or(committed) || matches!(fetched, Fetched::Records { .. }) {
+                warn!(%topic, %partition, %offset, %old_end, "the leader's compacted log cannot confirm this replica's records; copying the log again from this offset");
+            } else {
+                info!(%topic, %partition, %offset, %old_end, "truncated the log to match the leader's epochs");
+            }
             self.cleaning_state().cleaned_to = None;
         }
         synced

@@ -223,6 +223,31 @@ fn a_record_does_not_survive_in_a_gap_that_the_leader_has_copied_and_is_saved_if
 }
 
 #[test]
+fn a_compacted_log_that_is_copied_again_reports_only_its_saved_records() {
+    let [mut a, mut b, _] = compacted_with_lone_leader();
+    for key in ["replaced", "replaced", "kept"] {
+        write(&mut a, key, Some("committed"));
+    }
+    compact(&mut a);
+    catch_up(&mut b, &mut a);
+    write(&mut a, "last", Some("lost"));
+    for replica in [&mut a, &mut b] {
+        let state = PartitionState {
+            unclean_epoch: Some(LeaderEpoch::new(2)),
+            ..alone(2, 2)
+        };
+        tell(replica, state);
+    }
+
+    fetch(&mut a, &mut b);
+
+    assert_eq!(a.log().log_end_offset(), Offset::ZERO);
+    assert_eq!(a.take_saved_from(), Some(Offset::new(3)));
+    catch_up(&mut a, &mut b);
+    assert_eq!(a.take_saved_from(), None);
+}
+
+#[test]
 fn an_answer_without_records_does_not_confirm_a_record_in_a_copied_gap() {
     let [mut a, _, mut c] = with_copied_gap();
     for replica in [&mut a, &mut c] {
