@@ -89,7 +89,8 @@ def strip(binary: Path, stripped: Path) -> None:
     # The mangled forms of `crate::function` and `<crate::Type as Trait>::method`.
     kept = [pattern for name in crates for pattern in (f"!_ZN{len(name)}{name}*", f"!_ZN*_$LT${name}..*")]
 
-    unwanted = [f"--strip-symbol={pattern}" for pattern in ("GCC_except_table*", "_ZN*", *kept)]
+    # The first two patterns match the compiler's own names for tables and constants.
+    unwanted = [f"--strip-symbol={pattern}" for pattern in ("GCC_except_table*", "anon.*", "_ZN*", *kept)]
     output("strip", "--strip-debug", "--wildcard", *unwanted, "-o", stripped, binary)
 
 
