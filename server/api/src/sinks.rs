@@ -135,14 +135,13 @@ pub struct SinkAttempt {
     pub answer: Option<String>,
 }
 
-/// What applying a sink does.
+/// What applying a sink does. Its `action` is never `replay`.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct SinkPlan {
     pub name: String,
     /// The version afterwards.
     #[schema(minimum = 1)]
     pub version: u64,
-    /// Never `replay`.
     #[schema(value_type = PipelineAction, inline)]
     pub action: Extensible<PipelineAction>,
     /// Where it begins, or has begun.

@@ -74,14 +74,13 @@ pub struct SourceFault {
     pub detail: String,
 }
 
-/// What applying a source does.
+/// What applying a source does. Its `action` is never `replay`.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct SourcePlan {
     pub name: String,
     /// The version afterwards.
     #[schema(minimum = 1)]
     pub version: u64,
-    /// Never `replay`.
     #[schema(value_type = PipelineAction, inline)]
     pub action: Extensible<PipelineAction>,
     /// Where each node takes its webhooks.

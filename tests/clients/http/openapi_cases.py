@@ -51,6 +51,25 @@ def the_document_passes_the_linter_and_a_broken_one_does_not():
     assert "path-parameters-defined" in run(TOOLS, "node", "lint.js", stdin=json.dumps(document), code=1)
 
 
+def objects_in(value):
+    if isinstance(value, dict):
+        yield value
+        value = list(value.values())
+    if isinstance(value, list):
+        for item in value:
+            yield from objects_in(item)
+
+
+@case
+def no_schema_demands_two_types_at_once():
+    """A doc comment on an inlined enum gives such a schema. Only the generators for Go and Java refuse it, and they are slow cases."""
+    document = call("GET", "/openapi.json", ok=200).json
+    unions = [schema["allOf"] for schema in objects_in(document) if "allOf" in schema]
+    assert unions
+    for parts in unions:
+        assert len({str(part["type"]) for part in parts if "type" in part}) <= 1, parts
+
+
 def generator_arguments(generator):
     """The arguments that the manual gives this generator."""
     return Page("docs/guides/http-programs.md").inline(f"{generator} ").split()[1:]

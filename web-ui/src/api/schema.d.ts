@@ -6048,9 +6048,10 @@ export interface components {
             /** Format: int64 */
             timeout_ms: number;
         };
-        /** @description What applying a sink does. */
+        /** @description What applying a sink does. Its `action` is never `replay`. */
         SinkPlan: {
-            action: ("create" | "update" | "replay" | "none") & Record<string, never>;
+            /** @enum {string} */
+            action: "create" | "update" | "replay" | "none";
             changes: string[];
             create_topics: components["schemas"]["PlannedTopic"][];
             name: string;
@@ -6208,9 +6209,10 @@ export interface components {
             /** Format: int32 */
             node: number;
         };
-        /** @description What applying a source does. */
+        /** @description What applying a source does. Its `action` is never `replay`. */
         SourcePlan: {
-            action: ("create" | "update" | "replay" | "none") & Record<string, never>;
+            /** @enum {string} */
+            action: "create" | "update" | "replay" | "none";
             changes: string[];
             create_topics: components["schemas"]["PlannedTopic"][];
             name: string;
