@@ -150,6 +150,16 @@ def separate_files_are_reloaded_and_an_expiring_authority_is_reported(cluster, _
 
 
 @scenario
+def init_refuses_two_nodes_at_one_address(cluster, _admin):
+    directory = cluster.directory / "secure"
+    words = [harness.binary(), "security", "init", directory, "--node=127.0.0.1", "--node=127.0.0.2", "--node=127.0.0.1"]
+    ended = subprocess.run(words, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
+
+    contains(ended.stderr, "--node 127.0.0.1 is given twice")
+    equal((ended.returncode, directory.exists()), (1, False), "the exit code, and whether files were written")
+
+
+@scenario
 def repeating_init_renews_an_authority_that_is_ending(cluster, _admin):
     directory = cluster.directory / "secure"
 

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::Subcommand;
 use client::admin::User;
 use model::{Secret, Uuid};
@@ -64,6 +64,14 @@ struct Cluster {
 }
 
 pub fn run(Verb::Init { directory, nodes }: Verb) -> anyhow::Result<()> {
+    let mut named = BTreeSet::new();
+    if let Some(repeated) = nodes.iter().find(|node| !named.insert(*node)) {
+        bail!(
+            "--node {repeated} is given twice, but each node needs an address of its own; on one machine, use 127.0.0.1, \
+             127.0.0.2 and so on"
+        );
+    }
+
     let created = DirBuilder::new().recursive(true).mode(0o700).create(&directory);
     created.with_context(|| format!("cannot create {}", directory.display()))?;
     let path = |name: &str| directory.join(name);
