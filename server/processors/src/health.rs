@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
+use deployment::records::{DEPLOYMENTS_TOPIC, PLUGINS_TOPIC};
 use deployment::running::ProcessorStatus;
 use deployment::write_rules::{Binding, WriteRules};
 use model::{BrokerId, Fault, FaultCode, Impact, PartitionIndex, TopicName};
@@ -70,9 +71,25 @@ impl Plugins {
             )
             .caused_by(&[id])
         }));
+        found.extend(self.loading_modules());
         found.extend(self.source_faults());
         found.extend(self.unenforced_validators());
         found
+    }
+
+    /// A node without its cache of native code, as after a restore, compiles every module first. That can take a minute.
+    fn loading_modules(&self) -> Option<Fault> {
+        if self.has_read(PLUGINS_TOPIC, &self.modules.progress) {
+            return None;
+        }
+        if self.has_read(DEPLOYMENTS_TOPIC, &self.deployments.progress) && self.deployments.processors().is_empty() {
+            return None;
+        }
+
+        let id = self.placement.node();
+        let detail = format!("Node {id} is still loading its modules, so processors that need them do not run there.");
+        let remedy = "Wait. It ends by itself when the node has read and compiled them.";
+        Some(Fault::of_cluster(FaultCode::ProcessorFault, detail, remedy).caused_by(&[id]))
     }
 
     /// The partitions with a validator that a Kafka broker can lead. The first Millstream broker that is up reports them.

@@ -2,9 +2,10 @@
 
 import contextlib
 import pathlib
+import shutil
 import tempfile
 
-from tests.clients.http.api import TOPICS, call, case, read, topic, values, write
+from tests.clients.http.api import TOPICS, call, case, own_node, read, topic, values, write
 from tests.clients.http.pipeline_api_cases import YAML, millstream, new_name, settled
 from tests.clients.http.processors import Processor, everything, headers, send, source
 from tests.harness import server
@@ -307,3 +308,17 @@ def expiry_counts_from_stream_time_and_closing_windows_does_not_move_it():
         results = sorted((row["key"], row["value"]["n"]) for row in read(f"{name}-out")["records"])
         assert results == [("a", 1), ("a", 1), ("b", 1), ("b", 2)], results
         assert not settled(name)["steps"][1].get("waiting")
+
+
+@case
+def a_node_is_not_healthy_while_it_compiles_the_modules_of_its_pipelines():
+    with own_node() as node:
+        pipeline = {"from": topic(), "steps": [{"script": "export default (record) => record.value"}], "to": new_name()}
+        call("PUT", f"/api/v1/pipelines/{new_name()}", pipeline, ok=201)
+        node.stop()
+        shutil.rmtree(node.data_directory / "compiled")
+        node.start()
+
+        server.wait_for(lambda: call("GET", "/api/v1/cluster/health").json.get("healthy"), "the node is healthy", 200)
+        since_restart = node.log_tail(1000).rpartition("shut down cleanly")[2]
+        assert "module registered" in since_restart, since_restart
