@@ -492,7 +492,8 @@ def ours_to_kafka(state):
     own = [path for path in (target / "log").rglob("*") if path.suffix in (".bases", ".crc", ".txnsum")]
     check([], own, "files that Kafka does not know")
     left_out = [value["what"] for value in map(json.loads, out.splitlines()) if value.get("notice") == "config-left-out"]
-    check(1, len(left_out), f"keys left out: {left_out}")
+    own_keys = ["millstream.acks.durability", "millstream.balance.founding.mode"]
+    check(own_keys, sorted(notice.split()[0] for notice in left_out), "keys left out")
     text = (target / "server.properties").read_text()
     check((True, False), ("log.retention.check.interval.ms=1000\n" in text, "millstream." in text), f"keys of {text}")
     kafka = state.started(Exported(target, ours.bootstrap))

@@ -506,7 +506,8 @@ def plugins_stay_with_the_topic_they_were_bound_to(node):
     node.create("p", 1)
     assert "value_serde" not in node.server.api("GET", "/api/v1/topics/p/plugins")
     node.server.api("POST", "/api/v1/topics/p/records", {"records": [{"value": {"a": 1}}]})
-    assert [message.value() for message in node.read("p")] == [b'{"a":1}']
+    values = [message.value() for message in node.read("p")]
+    assert values == [b'{"a": 1}'], values
     node.server.api("DELETE", f"/api/v1/modules/{digest}")
 
 
