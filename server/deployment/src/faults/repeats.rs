@@ -101,7 +101,9 @@ impl ProcessorStatus {
                     "It has started over at the end of its input, and {output} still has values of the earlier run."
                 )
             }
-            Mixture::Deleted => format!("{output} was deleted, and lacks any results from before."),
+            Mixture::Deleted => {
+                format!("{output} was deleted, and lacks the earlier results unless they were restored.")
+            }
             Mixture::Runs => {
                 format!("It now writes to {output}, which has the results of an earlier run and not those of this one.")
             }

@@ -108,7 +108,8 @@ impl Reader<'_> {
         if code.ends_with(".js") && !code.contains([' ', '=']) {
             return self.fail(
                 at,
-                "expected the code itself; name a file as the `module` of a `wasm` or `aggregate` step",
+                "expected the code itself, so paste it below `|`; only a plugin can be a file, as the `module` of a `wasm` or \
+                 `aggregate` step",
             );
         }
 
