@@ -153,7 +153,7 @@ def check_recreated_input(pipelines, kafka, worker):
     for partition in range(2):
         commands.run(f"topic produce clicks --partition {partition}", '{"user": "bob"}\n' * 5)
 
-    pipelines.command("pipeline", "resume", "counting")
+    pipelines.attempt("pipeline", "resume", "counting")
     pipelines.wait("counting", "names the cause", lambda status: "clicks was deleted and recreated" in str(status))
     pipelines.command("pipeline", "replay", "counting", "--yes")
     until_equal(10, lambda: last_count(kafka, b"bob"), "the count")

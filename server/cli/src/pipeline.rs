@@ -3,20 +3,23 @@
 mod apply;
 mod file;
 mod plan;
+mod redrive;
 mod show;
 mod test;
 
 use std::time::Duration;
 
-use api::pipeline_status::{ClosedWindows, PipelineStatus, Pipelines};
+use anyhow::bail;
+use api::pipeline_status::{ClosedWindows, PipelineFault, PipelineStatus, Pipelines};
 use clap::{Args, Subcommand};
 use deployment::pipeline::PipelineName;
 use hyper::Method;
+use model::FaultCode;
 
 use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
-use crate::output::{print_json, print_line, tell};
-use crate::redrive::Redriven;
+use crate::output::{one_line, print_json, print_line, tell};
+use crate::sink::RESUME_WAIT_MAX;
 
 pub use self::apply::{ApplyArgs, PlanArgs};
 pub(crate) use self::apply::{apply, plan};
@@ -74,6 +77,9 @@ enum Verb {
     Redrive {
         #[command(flatten)]
         pipeline: Named,
+        /// Go on if a step has windows or otherwise depends on event time. It drops the copies that are late.
+        #[arg(long)]
+        allow_late: bool,
     },
     /// Discard a pipeline's state and process its input again. A table first deletes its rows. Other results stay.
     Replay {
@@ -127,10 +133,10 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
             let text = String::from_utf8_lossy(&body);
             print_line(text.strip_suffix('\n').unwrap_or(&text))
         }
-        Verb::Pause { pipeline } => switch(&api, &pipeline.name, "/pause", "paused").await,
-        Verb::Resume { pipeline } => switch(&api, &pipeline.name, "/resume", "resumed").await,
+        Verb::Pause { pipeline } => pause(&api, &pipeline.name).await,
+        Verb::Resume { pipeline } => resume(&api, &pipeline.name).await,
         Verb::CloseWindows { pipeline } => close_windows(api, &pipeline.name).await,
-        Verb::Redrive { pipeline } => redrive(api, &pipeline.name).await,
+        Verb::Redrive { pipeline, allow_late } => redrive::run(api, &pipeline.name, allow_late).await,
         Verb::Replay {
             pipeline: Named { name },
             confirm,
@@ -164,35 +170,34 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
     }
 }
 
-async fn switch(api: &HttpClient, name: &PipelineName, route: &str, done: &str) -> anyhow::Result<()> {
-    api.send(Method::POST, &path(name.as_str(), route), Payload::Nothing)
+async fn pause(api: &HttpClient, name: &PipelineName) -> anyhow::Result<()> {
+    api.send(Method::POST, &path(name.as_str(), "/pause"), Payload::Nothing)
         .await?;
-    tell(&format!("{name} {done}"));
+    tell(&format!("{name} paused"));
     Ok(())
 }
 
-/// A processor behind a repartition topic refuses, so it is asked only if it has rejected a record.
-async fn redrive(api: HttpClient, name: &PipelineName) -> anyhow::Result<()> {
-    let status: PipelineStatus = document(&api.get(&path(name.as_str(), "/status")).await?)?;
-    let api = api.waiting_longer(CHANGE_WAIT);
-    let mut redriven = Redriven::default();
-    let mut outcome = Ok(());
+/// Fails if a task that had stopped does so again at once, because the cause is still there.
+async fn resume(api: &HttpClient, name: &PipelineName) -> anyhow::Result<()> {
+    let had_failed = failure(api, name).await?.is_some();
+    api.send(Method::POST, &path(name.as_str(), "/resume"), Payload::Nothing)
+        .await?;
 
-    for processor in &status.processors {
-        let mut steps = status
-            .steps
-            .iter()
-            .filter(|step| step.processor.as_ref() == Some(&processor.name));
-        if status.inputs.contains(&processor.input) || steps.any(|step| step.rejected > 0) {
-            let route = format!("/api/v1/processors/{}/redrive", processor.name);
-            outcome = outcome.and(redriven.add(&api, &route).await);
+    if had_failed {
+        // Until then, a task that has stopped may still be the one from before.
+        tokio::time::sleep(RESUME_WAIT_MAX).await;
+        if let Some(fault) = failure(api, name).await? {
+            bail!("{name} has stopped again. {} {}", one_line(&fault.detail), fault.remedy);
         }
     }
+    tell(&format!("{name} resumed"));
+    Ok(())
+}
 
-    let reported = redriven.report(
-        "because one has failed again after a redrive, or belongs to a join's table; correct the pipeline first",
-    );
-    outcome.and(reported)
+async fn failure(api: &HttpClient, name: &PipelineName) -> anyhow::Result<Option<PipelineFault>> {
+    let status: PipelineStatus = document(&api.get(&path(name.as_str(), "/status")).await?)?;
+    let mut faults = status.faults.into_iter();
+    Ok(faults.find(|fault| fault.code == FaultCode::ProcessorFailed.name()))
 }
 
 async fn close_windows(api: HttpClient, name: &PipelineName) -> anyhow::Result<()> {

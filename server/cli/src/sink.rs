@@ -20,8 +20,8 @@ use crate::wasm::show::{WARNING_LABEL, fault_paragraph};
 
 /// In addition to `--timeout`, for a request that waits for the turn of another change.
 pub(crate) const CHANGE_WAIT: Duration = Duration::from_secs(60);
-/// How long `resume` watches a sink with waiting records. The status of a task on another node is about a second old.
-const RESUME_WAIT_MAX: Duration = Duration::from_secs(3);
+/// How long `resume` watches tasks that may stop again. The status of a task on another node is about a second old.
+pub(crate) const RESUME_WAIT_MAX: Duration = Duration::from_secs(3);
 const RESUME_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A table shows this much of an answer.
 const ANSWER_CHARACTERS_MAX: usize = 120;

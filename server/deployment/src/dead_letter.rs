@@ -86,6 +86,13 @@ impl RedriveTarget {
         })
     }
 
+    /// Whether a redrive has copied the record within this topic. Its original is there too, and its key may have had a newer value
+    /// since. A reader of latest values therefore skips it.
+    #[must_use]
+    pub fn is_copy_in(topic: TopicId, record: &Record) -> bool {
+        Self::of(record).is_some_and(|target| target.input == topic)
+    }
+
     /// Whether the record is a copy for another processor. A copy that was passed on to another topic is an ordinary
     /// record there.
     #[inline]

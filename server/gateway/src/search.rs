@@ -91,7 +91,7 @@ pub(crate) struct Tally {
 /// The partitions of a search, each with the offsets that are left.
 #[derive(Clone)]
 pub(crate) struct Remaining {
-    topic_id: TopicId,
+    pub(crate) topic_id: TopicId,
     is_whole_topic: bool,
     scans: Vec<PartitionScan>,
     /// The partitions that are left out, and where the cursor continues in them once they have a leader.

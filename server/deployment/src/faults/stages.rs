@@ -101,8 +101,9 @@ impl ProcessorStatus {
             return Fault { remedy, ..fault };
         }
 
+        // For a step with state, the copies would come out of order, and most likely too late.
         let stage = self.deployed.deployment.stage.as_ref();
-        let can_redrive = stage.is_some_and(|stage| !stage.is_repartitioned())
+        let can_redrive = stage.is_some_and(|stage| !stage.feeds_state())
             && [FaultCode::RejectedRecords, FaultCode::ProcessorRejecting].contains(&fault.code);
         if let Some(pipeline) = pipeline.filter(|_| can_redrive && !self.writes_rows()) {
             let remedy = format!(

@@ -442,6 +442,20 @@ fn a_fault_of_a_stage_says_how_its_pipeline_allows_it() {
 }
 
 #[test]
+fn a_redrive_is_advised_only_if_no_step_with_state_follows() {
+    for (more, is_advised) in [("", true), (r#","writes_as":0"#, false)] {
+        let stage = format!(r#""stage":{{"pipeline":"x","source":{{"type":"topic"}}{more}}}"#);
+        let mut status = processor(1, &stage);
+        status.tasks[0].is_rejecting = true;
+
+        let remedy = &status.faults(Timestamp::from_millis(0))[0].remedy;
+
+        assert!(remedy.contains("`millstream pipeline replay x`"), "{remedy}");
+        assert_eq!(remedy.contains("redrive"), is_advised, "{remedy}");
+    }
+}
+
+#[test]
 fn late_records_of_a_stage_are_no_certain_loss_once_a_writer_has_repeated_some() {
     let mut status = stage(r#""window":{"type":"tumbling","size_ms":600000,"grace_ms":0},"emit":"final""#);
     status.upstream.push(processor(1, r#""config":{}"#));

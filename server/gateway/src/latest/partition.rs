@@ -8,6 +8,7 @@
 use std::hash::BuildHasher;
 
 use client::{FetchLimits, Fetched, Start};
+use deployment::dead_letter::RedriveTarget;
 use model::record_batch::Record;
 use model::{LeaderEpoch, Offset, Timestamp};
 
@@ -133,7 +134,9 @@ impl PartitionLookup<'_> {
         // Even one key can make a table of millions grow.
         let extending = tokio::task::spawn_blocking(move || {
             let entry = |record: &Record| Some((KeyHash(hasher.hash_one(record.key.as_ref()?)), record.offset));
-            indexes.extend(&log, from, to, fetched.records.iter().filter_map(entry));
+            let is_original = |record: &&Record| !RedriveTarget::is_copy_in(log.topic_id, record);
+            let originals = fetched.records.iter().filter(is_original);
+            indexes.extend(&log, from, to, originals.filter_map(entry));
         });
         Ok(extending.await?)
     }
@@ -206,7 +209,7 @@ impl PartitionLookup<'_> {
     }
 
     fn has_key(&self, record: &Record) -> bool {
-        self.keys.iter().any(|key| key.matches(record))
+        self.keys.iter().any(|key| key.matches(record)) && !RedriveTarget::is_copy_in(self.log.topic_id, record)
     }
 
     fn leader_behind(&self, offset: Offset) -> Problem {

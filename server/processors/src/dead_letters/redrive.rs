@@ -79,6 +79,7 @@ impl Plugins {
                 .processor(&name)
                 .ok_or_else(|| Error::unknown_processor(&name))?;
             check_stage(&deployed)?;
+            check_table(&deployed)?;
             check_upsert(&deployed)?;
             let redrive = Redrive::plan(&plugins, &context, &deployed, options.limit, options.skips_right_side).await?;
             if options.is_dry_run {
@@ -315,6 +316,18 @@ fn check_stage(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Error
         stage.pipeline
     );
     Err(Error::new(Refusal::RepartitionedInput, detail))
+}
+
+/// Each record of a table replaces the row of its key, even if the topic is not compacted.
+fn check_table(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Error> {
+    let Some(stage) = deployment.stage.as_ref().filter(|stage| stage.writes_rows()) else {
+        return Ok(());
+    };
+    let detail = format!(
+        "processor {name} reads a table, so copies of old records would replace newer rows; correct pipeline {} and replay it",
+        stage.pipeline
+    );
+    Err(Error::new(Refusal::CompactedInput, detail))
 }
 
 /// Only the database knows which later records belong to the same row.

@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 
 use client::{CallContext, Isolation};
+use deployment::dead_letter::RedriveTarget;
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
 use plugin::serde::Part;
@@ -187,6 +188,7 @@ impl Matches {
             return Ok((page, Vec::new()));
         };
 
+        drop_redriven_copies(&mut page, &pass.remaining);
         let versions = self.versions(&page.records).await?;
         let mut kept = Vec::new();
         for (record, version) in std::mem::take(&mut page.records).into_iter().zip(versions) {
@@ -223,9 +225,10 @@ impl Matches {
 
         loop {
             self.check_running()?;
-            let page = search
+            let mut page = search
                 .page(&self.reader(), &mut remaining, PAGE_RECORDS_MAX, WAIT_DEFAULT)
                 .await?;
+            drop_redriven_copies(&mut page, &remaining);
             found.observe(self.versions(&page.records).await?.into_iter().flatten())?;
 
             if page.next.is_none() {
@@ -346,4 +349,9 @@ fn check_decoded(record: &ReadRecord) -> Result<(), Problem> {
         return Err(problem);
     }
     Err(problem.with_advice("leave such records out with `skip_errors=true`"))
+}
+
+fn drop_redriven_copies(page: &mut Page, remaining: &Remaining) {
+    page.records
+        .retain(|(_, record)| !RedriveTarget::is_copy_in(remaining.topic_id, record));
 }
