@@ -153,8 +153,13 @@ def check_recreated_input(pipelines, kafka, worker):
     for partition in range(2):
         commands.run(f"topic produce clicks --partition {partition}", '{"user": "bob"}\n' * 5)
 
-    pipelines.attempt("pipeline", "resume", "counting")
-    pipelines.wait("counting", "names the cause", lambda status: "clicks was deleted and recreated" in str(status))
+    def resume():
+        pipelines.command("pipeline", "pause", "counting")
+        return pipelines.attempt("pipeline", "resume", "counting")
+
+    # On a slow machine, the task can take longer to stop than the command watches it.
+    refusal = until(resume, "the resume fails", lambda ended: ended.returncode == 1)
+    contains(refusal.stdout, "clicks was deleted and recreated")
     pipelines.command("pipeline", "replay", "counting", "--yes")
     until_equal(10, lambda: last_count(kafka, b"bob"), "the count")
 

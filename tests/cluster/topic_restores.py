@@ -1,11 +1,14 @@
 """`topic restore` brings one topic back while the cluster runs."""
 
+from tests.cluster.pipeline_results import ONE_NODE
 from tests.cluster.processors import upload
 from tests.cluster.steps.admin import config_on
 from tests.cluster.steps.backups import archive_of, back_up, command, copy_of, create_prices, expect_prices, restore, with_backups
 from tests.cluster.steps.errors import Error
 from tests.cluster.steps.group import Group
 from tests.cluster.steps.operator import Http
+from tests.cluster.steps.pipeline_cases import Record
+from tests.cluster.steps.pipelines import Pipelines
 from tests.cluster.steps.scenario import contains, equal, scenario
 from tests.cluster.steps.topic import Topic, batch, new_producer_id, numbered
 from tests.cluster.steps.transaction import V2, RawProducer
@@ -14,6 +17,14 @@ from tests.harness import wire
 from tests.harness.cluster import until, until_equal
 
 FAST_CLEANING = {"log.cleaner.backoff.ms": 100}
+AMOUNTS = """
+pipelines:
+  {topic}-amounts:
+    from: {topic}
+    steps:
+      - map: {{amount: value.amount}}
+    to: {topic}-amounts
+"""
 
 
 def restoring(cluster):
@@ -182,3 +193,26 @@ def a_restored_topic_has_its_validator_and_its_records_come_back_without_the_mod
     assert copy.produce(node, batch("{}")), "a record is accepted without its validator"
     node.api("DELETE", "topics/copy/plugins")
     copy.write("{}")
+
+
+@scenario
+def a_redriven_copy_stays_a_copy_in_a_restored_topic(cluster, admin):
+    [node] = cluster.form(combined=1, settings=with_backups(cluster) | ONE_NODE)
+    pipelines = Pipelines(cluster.directory, cluster.bootstrap, lambda: node)
+    admin.create("prices", partitions=1)
+    pipelines.writer.write([Record("prices", 0, "a", {}), Record("prices", 0, "a", {"amount": 2})])
+    pipelines.apply(AMOUNTS.format(topic="prices"))
+    pipelines.wait("prices-amounts", "has rejected a record", lambda status: status["steps"][0]["rejected"] == 1)
+    pipelines.command("pipeline", "redrive", "prices-amounts")
+
+    # The second topic is restored from the first, in the way that is open to any Kafka client.
+    back_up(cluster)
+    command(cluster, "topic", "restore", "prices", "--as", "first")
+    command(cluster, "topic", "create", "second", "--partitions", "1", "--config", f"millstream.restore.from={back_up(cluster)}/first")
+    until_equal(Topic(cluster, "prices").read(), Topic(cluster, "second").read, "the records")
+
+    for topic in ("first", "second"):
+        equal({"amount": 2}, node.api("GET", f"topics/{topic}/latest?key=a")["value"], f"the latest value in {topic}")
+        pipelines.apply(AMOUNTS.format(topic=topic))
+        status = pipelines.wait(f"{topic}-amounts", "has read all", lambda status: status["lag"] == 0 and status["steps"][0]["received"])
+        equal(2, status["steps"][0]["received"], f"the records that a pipeline takes from {topic}")

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use config::RESTORED_IDS_KEY;
 use deployment::placement::{Layout, NextChange, NodeLayout, PartitionLayout, Placement, TopicLayout, TopicLimits};
 use metadata::Image;
-use model::{BrokerId, PartitionIndex, TopicName};
+use metadata::image::ConfigResource;
+use model::{BrokerId, PartitionIndex, TopicId, TopicName};
 
 use crate::node::Broker;
 
@@ -78,6 +80,10 @@ impl Layout for Snapshot {
         }
     }
 
+    fn restored_ids(&self, topic: &str) -> Vec<TopicId> {
+        restored_ids(&self.image, topic)
+    }
+
     fn topics_with_schema_validation(&self) -> Vec<TopicName> {
         let validates = |name: &&TopicName| {
             self.broker
@@ -104,6 +110,14 @@ impl Layout for Snapshot {
         let outdated = brokers.filter(|broker| broker.has_outdated_plugin_host());
         outdated.map(|broker| broker.id).collect()
     }
+}
+
+/// See [`Layout::restored_ids`].
+pub(crate) fn restored_ids(image: &Image, topic: &str) -> Vec<TopicId> {
+    let Some(ids) = image.configs.get(&ConfigResource::topic(topic), RESTORED_IDS_KEY) else {
+        return Vec::new();
+    };
+    ids.split(',').filter_map(|id| id.trim().parse().ok()).collect()
 }
 
 #[cfg(test)]

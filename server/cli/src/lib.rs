@@ -25,6 +25,7 @@ pub mod output;
 pub mod pipeline;
 pub mod quota;
 mod redrive;
+mod resume;
 pub mod schema;
 pub mod security;
 pub mod sink;

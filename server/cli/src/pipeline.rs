@@ -9,17 +9,15 @@ mod test;
 
 use std::time::Duration;
 
-use anyhow::bail;
-use api::pipeline_status::{ClosedWindows, PipelineFault, PipelineStatus, Pipelines};
+use api::pipeline_status::{ClosedWindows, Pipelines};
 use clap::{Args, Subcommand};
 use deployment::pipeline::PipelineName;
 use hyper::Method;
-use model::FaultCode;
 
 use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
-use crate::output::{one_line, print_json, print_line, tell};
-use crate::sink::RESUME_WAIT_MAX;
+use crate::output::{print_json, print_line, tell};
+use crate::resume::resume;
 
 pub use self::apply::{ApplyArgs, PlanArgs};
 pub(crate) use self::apply::{apply, plan};
@@ -134,7 +132,9 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: PipelineArgs) -> anyhow::Re
             print_line(text.strip_suffix('\n').unwrap_or(&text))
         }
         Verb::Pause { pipeline } => pause(&api, &pipeline.name).await,
-        Verb::Resume { pipeline } => resume(&api, &pipeline.name).await,
+        Verb::Resume {
+            pipeline: Named { name },
+        } => resume(&api, name.as_str(), &path(name.as_str(), "")).await,
         Verb::CloseWindows { pipeline } => close_windows(api, &pipeline.name).await,
         Verb::Redrive { pipeline, allow_late } => redrive::run(api, &pipeline.name, allow_late).await,
         Verb::Replay {
@@ -175,29 +175,6 @@ async fn pause(api: &HttpClient, name: &PipelineName) -> anyhow::Result<()> {
         .await?;
     tell(&format!("{name} paused"));
     Ok(())
-}
-
-/// Fails if a task that had stopped does so again at once, because the cause is still there.
-async fn resume(api: &HttpClient, name: &PipelineName) -> anyhow::Result<()> {
-    let had_failed = failure(api, name).await?.is_some();
-    api.send(Method::POST, &path(name.as_str(), "/resume"), Payload::Nothing)
-        .await?;
-
-    if had_failed {
-        // Until then, a task that has stopped may still be the one from before.
-        tokio::time::sleep(RESUME_WAIT_MAX).await;
-        if let Some(fault) = failure(api, name).await? {
-            bail!("{name} has stopped again. {} {}", one_line(&fault.detail), fault.remedy);
-        }
-    }
-    tell(&format!("{name} resumed"));
-    Ok(())
-}
-
-async fn failure(api: &HttpClient, name: &PipelineName) -> anyhow::Result<Option<PipelineFault>> {
-    let status: PipelineStatus = document(&api.get(&path(name.as_str(), "/status")).await?)?;
-    let mut faults = status.faults.into_iter();
-    Ok(faults.find(|fault| fault.code == FaultCode::ProcessorFailed.name()))
 }
 
 async fn close_windows(api: HttpClient, name: &PipelineName) -> anyhow::Result<()> {

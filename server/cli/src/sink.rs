@@ -2,27 +2,22 @@
 
 use std::time::Duration;
 
-use anyhow::bail;
 use api::sinks::{SinkAttempt, SinkStatus, SinkSummary, Sinks, SkipRecord, SkippedRecord};
 use clap::{Args, Subcommand};
 use deployment::ProcessorName;
 use hyper::Method;
-use model::FaultCode;
 use model::rfc3339::utc;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
 
 use crate::http::{HttpArgs, HttpClient, Payload, document};
 use crate::options::{ClusterArgs, ConfirmArgs, OutputArgs};
 use crate::output::{Table, api_name, cell, one_line, print_json, print_line, printable, tell};
 use crate::redrive::Redriven;
+use crate::resume::resume;
 use crate::wasm::show::{WARNING_LABEL, fault_paragraph};
 
 /// In addition to `--timeout`, for a request that waits for the turn of another change.
 pub(crate) const CHANGE_WAIT: Duration = Duration::from_secs(60);
-/// How long `resume` watches tasks that may stop again. The status of a task on another node is about a second old.
-pub(crate) const RESUME_WAIT_MAX: Duration = Duration::from_secs(3);
-const RESUME_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A table shows this much of an answer.
 const ANSWER_CHARACTERS_MAX: usize = 120;
 
@@ -112,7 +107,7 @@ pub(crate) async fn run(cluster: &ClusterArgs, args: SinkArgs) -> anyhow::Result
             show_status(&document(&response)?)
         }
         Verb::Pause { sink } => change(&patient, Method::POST, &sink.name, "/pause", "paused").await,
-        Verb::Resume { sink } => resume(&patient, &sink.name).await,
+        Verb::Resume { sink } => resume(&patient, sink.name.as_str(), &path(&sink.name, "")).await,
         Verb::Redrive { sink } => redrive(&patient, &sink.name).await,
         Verb::Skip {
             sink,
@@ -141,28 +136,6 @@ pub(crate) fn path(name: &ProcessorName, rest: &str) -> String {
 async fn change(api: &HttpClient, method: Method, name: &ProcessorName, route: &str, done: &str) -> anyhow::Result<()> {
     api.send(method, &path(name, route), Payload::Nothing).await?;
     tell(&format!("{name} {done}"));
-    Ok(())
-}
-
-/// Fails if a task stops again at once, because the cause is still there.
-async fn resume(api: &HttpClient, name: &ProcessorName) -> anyhow::Result<()> {
-    api.send(Method::POST, &path(name, "/resume"), Payload::Nothing).await?;
-    let deadline = Instant::now() + RESUME_WAIT_MAX;
-
-    let stopped = loop {
-        let status: SinkStatus = document(&api.get(&path(name, "/status")).await?)?;
-        // Before the deadline, a task that has stopped may still be the one from before.
-        if (status.summary.lag == Some(0) && status.faults.is_empty()) || Instant::now() >= deadline {
-            let mut faults = status.faults.into_iter();
-            break faults.find(|fault| fault.code == FaultCode::ProcessorFailed.name());
-        }
-        sleep(RESUME_POLL_INTERVAL).await;
-    };
-
-    if let Some(fault) = stopped {
-        bail!("{name} has stopped again. {} {}", one_line(&fault.detail), fault.remedy);
-    }
-    tell(&format!("{name} resumed"));
     Ok(())
 }
 

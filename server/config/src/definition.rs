@@ -1,7 +1,7 @@
 //! The definition of a configuration key, and the builder methods used by the tables in `keys/`.
 
 use crate::check::Check;
-use crate::topic_settings::{RESTORE_FROM_KEY, RESTORED_AT_KEY};
+use crate::topic_settings::{RESTORE_FROM_KEY, RESTORED_AT_KEY, RESTORED_IDS_KEY};
 
 /// The types of Kafka's configuration definitions. The number is the one that DescribeConfigs gives (KIP-569).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -219,7 +219,7 @@ impl KeyDefinition {
     pub fn is_local(&self) -> bool {
         self.name.starts_with("millstream.")
             && !self.name.ends_with(".schema.validation")
-            && ![RESTORE_FROM_KEY, RESTORED_AT_KEY].contains(&self.name)
+            && ![RESTORE_FROM_KEY, RESTORED_AT_KEY, RESTORED_IDS_KEY].contains(&self.name)
     }
 
     /// Whether the value must be hidden.

@@ -50,7 +50,7 @@ pub use protection::{AUTHORIZER, AUTHORIZER_KEYS, STANDARD_AUTHORIZER, asks_for_
 pub use server_properties::{DEFAULT_LOG_DIRECTORY, Loaded, ServerProperties, Setting, decode_text};
 pub use topic_settings::{
     AckDurability, CleanupPolicy, CompressionType, ProduceValidation, REMOTE_STORAGE_KEY, RESTORE_FROM_KEY,
-    RESTORED_AT_KEY, RESTORED_AT_PENDING, SchemaValidation, SubjectNameStrategy, ThrottledReplicas, TimestampType,
-    TopicSettings,
+    RESTORED_AT_KEY, RESTORED_AT_PENDING, RESTORED_IDS_KEY, SchemaValidation, SubjectNameStrategy, ThrottledReplicas,
+    TimestampType, TopicSettings,
 };
 pub use value::Value;

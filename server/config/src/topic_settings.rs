@@ -12,6 +12,8 @@ use std::time::Duration;
 
 pub const REMOTE_STORAGE_KEY: &str = "remote.storage.enable";
 pub const RESTORED_AT_KEY: &str = "millstream.restored.at.ms";
+/// The ids of the topics that a restored topic has its records from, oldest first.
+pub const RESTORED_IDS_KEY: &str = "millstream.restored.topic.ids";
 /// Set from the creation of a topic until its records are restored.
 pub const RESTORE_FROM_KEY: &str = "millstream.restore.from";
 /// The value of [`RESTORED_AT_KEY`] until a controller replaces it with its time. It is later than any record.

@@ -2,9 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use model::TopicId;
 use model::record_batch::{Headers, Record};
+use model::{TopicId, TopicName};
 use serde::{Deserialize, Serialize};
+
+use crate::operation::{JoinSpec, TimeSource, WindowSpec};
+use crate::placement::Layout;
+use crate::records::Deployment;
+use crate::stage::{Stage, StateAction};
 
 pub const PREFIX: &[u8] = b"dead-letter.";
 /// The first header after those of the original.
@@ -85,32 +90,90 @@ impl RedriveTarget {
             changelog: changelog.parse().ok()?,
         })
     }
+}
 
-    /// Whether a redrive has copied the record within this topic. Its original is there too, and its key may have had a newer value
-    /// since. A reader of latest values therefore skips it.
+/// The redriven copies that a reader of one topic skips. It has read their originals, and a key may have had a newer value since.
+///
+/// A copy that a client has passed on to another topic is an ordinary record there.
+#[derive(Clone, Debug, Default)]
+pub struct SkippedCopies {
+    topic_id: TopicId,
+    restored_ids: Vec<TopicId>,
+    own: Option<RedriveTarget>,
+}
+
+impl SkippedCopies {
+    /// All copies in the topic.
     #[must_use]
-    pub fn is_copy_in(topic: TopicId, record: &Record) -> bool {
-        Self::of(record).is_some_and(|target| target.input == topic)
+    pub fn all(layout: &dyn Layout, topic: &TopicName, topic_id: TopicId) -> Self {
+        SkippedCopies {
+            topic_id,
+            restored_ids: layout.restored_ids(topic.as_str()),
+            own: None,
+        }
     }
 
-    /// Whether the record is a copy for another processor. A copy that was passed on to another topic is an ordinary
-    /// record there.
-    #[inline]
+    /// Keeps the copies that are meant for the processor or the sink with this changelog.
     #[must_use]
-    pub fn ignores(self, record: &Record) -> bool {
-        !record.headers.is_empty() && Self::of(record).is_some_and(|target| self.is_rival_of(target))
+    pub fn except_for(self, changelog: TopicId) -> Self {
+        let own = Some(RedriveTarget {
+            input: self.topic_id,
+            changelog,
+        });
+        SkippedCopies { own, ..self }
     }
 
-    /// Like [`RedriveTarget::ignores`], for the headers of a borrowed record.
     #[inline]
     #[must_use]
-    pub fn ignores_headers(self, headers: Headers<'_>) -> bool {
+    pub fn contains(&self, record: &Record) -> bool {
+        !record.headers.is_empty() && RedriveTarget::of(record).is_some_and(|target| self.contains_target(target))
+    }
+
+    /// Like [`SkippedCopies::contains`], for the headers of a borrowed record.
+    #[inline]
+    #[must_use]
+    pub fn contains_headers(&self, headers: Headers<'_>) -> bool {
         let header = headers.filter(|header| header.key == REDRIVE_TARGET.as_bytes()).last();
-        let target = header.and_then(|header| Self::decode(header.value?));
-        target.is_some_and(|target| self.is_rival_of(target))
+        let target = header.and_then(|header| RedriveTarget::decode(header.value?));
+        target.is_some_and(|target| self.contains_target(target))
     }
 
-    fn is_rival_of(self, other: Self) -> bool {
-        other.input == self.input && other != self
+    fn contains_target(&self, target: RedriveTarget) -> bool {
+        let is_of_topic = target.input == self.topic_id || self.restored_ids.contains(&target.input);
+        is_of_topic && Some(target) != self.own
+    }
+}
+
+impl Deployment {
+    /// Whether it drops a record whose event time is too far behind stream time, as that of a redriven copy often is.
+    #[must_use]
+    pub fn drops_late_records(&self) -> bool {
+        let operation = &self.operation;
+        let state = self.stage.as_ref().and_then(|stage| stage.state.as_ref());
+        let keeps_time =
+            state.is_some_and(|state| matches!(state.action, StateAction::Dedupe { .. } | StateAction::Sort { .. }));
+        let has_windows = !matches!(operation.window, None | Some(WindowSpec::Global {}));
+        let has_history = operation.table.as_ref().is_some_and(|table| table.history_ms.is_some());
+        let joins_by_time = matches!(
+            operation.join,
+            Some(
+                JoinSpec::StreamStream { .. }
+                    | JoinSpec::StreamTable {
+                        history_ms: Some(_),
+                        ..
+                    }
+            )
+        );
+
+        operation.time != TimeSource::Processing && (keeps_time || has_windows || has_history || joins_by_time)
+    }
+
+    /// Whether each record of its input replaces the row of its key, even if the topic is not compacted.
+    #[must_use]
+    pub fn reads_rows(&self) -> bool {
+        let operation = &self.operation;
+        self.stage.as_ref().is_some_and(Stage::writes_rows)
+            || operation.table.as_ref().is_some_and(|table| table.history_ms.is_none())
+            || matches!(operation.join, Some(JoinSpec::TableTable { .. }))
     }
 }

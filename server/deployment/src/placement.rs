@@ -57,6 +57,11 @@ pub trait Layout: Send + Sync {
         self.partitions(input)
     }
 
+    /// The ids that a topic had before `topic restore` gave it a new one, oldest first.
+    fn restored_ids(&self, _topic: &str) -> Vec<TopicId> {
+        Vec::new()
+    }
+
     /// The topics whose settings ask for schema validation.
     fn topics_with_schema_validation(&self) -> Vec<TopicName> {
         Vec::new()

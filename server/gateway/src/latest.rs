@@ -18,6 +18,7 @@ use client::Isolation;
 use client::admin::OffsetSpec;
 use model::PartitionIndex;
 use model::record_batch::Record;
+use processors::Plugins;
 use tokio::sync::Mutex;
 
 use self::index::{Indexes, KeyHash, KeyLocation, LogId};
@@ -70,6 +71,7 @@ impl LatestRecords {
     pub(crate) async fn find(
         &self,
         reader: &Reader<'_>,
+        plugins: &Plugins,
         keys: &[KeyForm],
     ) -> Result<Option<(PartitionIndex, Record)>, Problem> {
         let selected = reader.select_online(None, &From::Earliest).await?;
@@ -89,6 +91,7 @@ impl LatestRecords {
             hasher: self.hasher.clone(),
             ..LatestRecords::new(self.keys_max)
         });
+        let copies = plugins.copies_in(reader.topic, selected.topic_id);
         let mut lookups = Vec::with_capacity(ends.len());
         for (index, end) in ends {
             let lookup = PartitionLookup {
@@ -100,6 +103,7 @@ impl LatestRecords {
                     topic_id: selected.topic_id,
                     partition: reader.partition(index),
                 },
+                copies: &copies,
                 high_watermark: end,
                 leader_epoch: epochs.get(&index).copied(),
             };

@@ -47,6 +47,10 @@ pub(crate) struct Rejections {
     latest: Vec<DeadLetter>,
     late: SkippedRows,
     null_keys: SkippedRows,
+    /// Set if a redrive can lose records, because they are late for a window, a join by time, `sort` or `dedupe`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    redrive_warning: Option<String>,
 }
 
 /// Dead letters whose reasons differ only in numbers.
@@ -114,6 +118,10 @@ pub(crate) struct Redriven {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline, nullable = false)]
     held_because: Option<Hold>,
+    /// Set if the copies can be dropped as late. `dry_run` shows it before anything is sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<String>,
 }
 
 /// `rejected_again`: this version has rejected a copy again, so deploy a new one. `right_side`: a record from the right side of a
@@ -179,6 +187,7 @@ pub(crate) async fn list(
             reason: "the record has no key".to_owned(),
             examples: examples(client, &context, &status, |task| task.last_null_key).await,
         },
+        redrive_warning: gateway.plugins.redrive_warning(&status.deployed),
     }))
 }
 
@@ -227,6 +236,7 @@ pub(crate) async fn redrive_letters(
             dead_letters::Hold::RejectedAgain => Hold::RejectedAgain,
             dead_letters::Hold::RightSide => Hold::RightSide,
         }),
+        warning: done.warning,
     }))
 }
 

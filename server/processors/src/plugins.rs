@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use client::follower::{KnownTopics, Progress};
 use client::{CallContext, Client, Producer};
+use deployment::dead_letter::SkippedCopies;
 use deployment::placement::Placement;
 use deployment::records::{DEPLOYMENTS_TOPIC, Deployment, PLUGINS_TOPIC, ProcessorName, TopicPlugins, is_same_topic};
 use deployment::repeats::{Mixture, OutputHistory};
@@ -12,7 +13,7 @@ use deployment::running::{Deployed, DeploymentError, ModuleUser, ProcessorStatus
 use deployment::stage::{Action, Stage};
 use deployment::write_rules::WriteRules;
 use model::record_batch::Record;
-use model::{PartitionIndex, TopicName};
+use model::{PartitionIndex, TopicId, TopicName};
 use plugin::script::code_of_file;
 use plugin::state::{QueryError, StatePage, StateQuery};
 use plugin::{Digest, Host, InstanceLimits, InstanceSettings, Logs, Measurements, Module, ModuleInfo};
@@ -103,6 +104,11 @@ impl Plugins {
     }
 
     /// All modules, sorted by digest.
+    /// The redriven copies in a topic, for a reader of each key's latest value.
+    pub fn copies_in(&self, topic: &TopicName, topic_id: TopicId) -> SkippedCopies {
+        SkippedCopies::all(&*self.placement.layout(), topic, topic_id)
+    }
+
     pub fn modules(&self) -> Vec<ModuleInfo> {
         self.modules.infos()
     }

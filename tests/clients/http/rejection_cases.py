@@ -64,7 +64,7 @@ class Processor:
     def redrive(self, **body):
         """Returns the numbers that are not zero."""
         self.catch_up()
-        return {name: count for name, count in self.request_redrive(**body).json.items() if count}
+        return {name: count for name, count in self.request_redrive(**body).json.items() if count and name != "warning"}
 
 
 @case

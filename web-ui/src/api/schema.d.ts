@@ -5697,6 +5697,8 @@ export interface components {
             sent: number;
             /** @description Passed over: results, duplicates and records whose content was omitted. */
             skipped: number;
+            /** @description Set if the copies can be dropped as late. `dry_run` shows it before anything is sent. */
+            warning?: string;
         };
         /** @description A schema, and where it is registered. */
         RegisteredSchema: {
@@ -5750,6 +5752,8 @@ export interface components {
             pending: number;
             /** @description The 50 most frequent reasons, most frequent first. */
             reasons: components["schemas"]["RejectionReason"][];
+            /** @description Set if a redrive can lose records, because they are late for a window, a join by time, `sort` or `dedupe`. */
+            redrive_warning?: string;
             /** @description How many of them were grouped: the newest 10,000, and at most 32 MiB. */
             scanned: number;
         };

@@ -8,6 +8,7 @@ import { formatQuantity } from "../format";
 import { Check } from "../parts/Controls";
 import { Dialog, DialogButtons } from "../parts/Dialog";
 import { Note, ProblemNotice, QueryState } from "../parts/Notice";
+import { withCode } from "../parts/Todo";
 import { usageQuery } from "../topics/queries";
 import { useProcessor } from "./current";
 import { redrive } from "./queries";
@@ -39,7 +40,8 @@ export function Redrive({ rejections }: { rejections: Rejections }) {
   );
 }
 
-function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejections: Rejections; onClose: () => void }) {
+function RedriveDialog({ rejections, onClose }: { rejections: Rejections; onClose: () => void }) {
+  const { pending, latest, redrive_warning: warning } = rejections;
   const { name, input, version, join, pipeline } = useProcessor();
   const [skipsRightSide, setSkipsRightSide] = useState(false);
   const { sending, progress } = useRedrive(name, skipsRightSide);
@@ -48,8 +50,9 @@ function RedriveDialog({ rejections: { pending, latest }, onClose }: { rejection
     <Dialog title="Redrive dead letters" onClose={onClose}>
       <p>
         This copies the rejected records to the end of <b className="wrap">{input}</b>, where version {version} of this processor
-        reads them. Other processors ignore the copies. A record whose window has closed counts as late.
+        reads them. Other processors ignore the copies.
       </p>
+      {sending.isIdle && warning !== undefined && <Note tone="warn">{withCode(warning)}</Note>}
       {sending.isIdle && latest.some((letter) => letter.version === version) && (
         <Note tone="warn">
           Records that version {version} rejected will probably be rejected again. Edit the {pipeline ? "pipeline" : "processor"} first.

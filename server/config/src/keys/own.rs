@@ -7,7 +7,7 @@ use crate::backup::ARCHIVE_RATE_KEY;
 use crate::balance::{BALANCE_MODE_KEY, FOUNDING_BALANCE_MODE_KEY};
 use crate::check::Check;
 use crate::definition::{KeyDefinition, boolean, int, list, long, password, same, string};
-use crate::topic_settings::{RESTORE_FROM_KEY, RESTORED_AT_KEY};
+use crate::topic_settings::{RESTORE_FROM_KEY, RESTORED_AT_KEY, RESTORED_IDS_KEY};
 
 const BALANCE_MODES: &[&str] = &["off", "heal", "even"];
 const DURABILITIES: &[&str] = &["fsync", "replicated"];
@@ -296,6 +296,9 @@ pub(super) const TOPIC_KEYS: &[KeyDefinition] = &[
     ),
     long(RESTORED_AT_KEY).at_least(0).in_effect().internal().doc(
         "When the topic was restored, in milliseconds since 1970. retention.ms counts from then for older records. A restore sets it.",
+    ),
+    list(RESTORED_IDS_KEY).in_effect().internal().doc(
+        "The ids that the topic had before it was restored. Readers recognize the copies of earlier redrives by them. A restore sets it.",
     ),
     boolean("confluent.key.schema.validation")
         .default("false")

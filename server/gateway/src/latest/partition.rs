@@ -8,7 +8,7 @@
 use std::hash::BuildHasher;
 
 use client::{FetchLimits, Fetched, Start};
-use deployment::dead_letter::RedriveTarget;
+use deployment::dead_letter::SkippedCopies;
 use model::record_batch::Record;
 use model::{LeaderEpoch, Offset, Timestamp};
 
@@ -27,6 +27,7 @@ pub(super) struct PartitionLookup<'a> {
     pub(super) keys: &'a [KeyForm],
     pub(super) hashes: &'a [KeyHash],
     pub(super) log: LogId,
+    pub(super) copies: &'a SkippedCopies,
     /// As of the start of the lookup.
     pub(super) high_watermark: Offset,
     pub(super) leader_epoch: Option<LeaderEpoch>,
@@ -131,10 +132,11 @@ impl PartitionLookup<'_> {
         let log = self.log.clone();
         let hasher = self.shared.hasher.clone();
         let mut indexes = self.shared.indexes.clone().lock_owned().await;
+        let copies = self.copies.clone();
         // Even one key can make a table of millions grow.
         let extending = tokio::task::spawn_blocking(move || {
             let entry = |record: &Record| Some((KeyHash(hasher.hash_one(record.key.as_ref()?)), record.offset));
-            let is_original = |record: &&Record| !RedriveTarget::is_copy_in(log.topic_id, record);
+            let is_original = |record: &&Record| !copies.contains(record);
             let originals = fetched.records.iter().filter(is_original);
             indexes.extend(&log, from, to, originals.filter_map(entry));
         });
@@ -209,7 +211,7 @@ impl PartitionLookup<'_> {
     }
 
     fn has_key(&self, record: &Record) -> bool {
-        self.keys.iter().any(|key| key.matches(record)) && !RedriveTarget::is_copy_in(self.log.topic_id, record)
+        self.keys.iter().any(|key| key.matches(record)) && !self.copies.contains(record)
     }
 
     fn leader_behind(&self, offset: Offset) -> Problem {

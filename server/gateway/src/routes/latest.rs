@@ -52,11 +52,11 @@ pub(crate) async fn read(
     let keys = key::stored_forms(&gateway, &topic, &wanted.key, key_format).await?;
 
     let reader = Reader::new(&gateway.reads, &context, &topic);
-    let mut found = gateway.latest_records.find(&reader, &keys).await?;
+    let mut found = gateway.latest_records.find(&reader, &gateway.plugins, &keys).await?;
     if found.is_none() {
         let texts = key::forms_as_text(&gateway, &topic, &wanted.key, key_format).await?;
         if !texts.is_empty() {
-            found = gateway.latest_records.find(&reader, &texts).await?;
+            found = gateway.latest_records.find(&reader, &gateway.plugins, &texts).await?;
         }
     }
 

@@ -55,6 +55,8 @@ pub struct Redriven {
     pub remaining: i64,
     pub held: i64,
     pub held_because: Option<Hold>,
+    /// See [`Plugins::redrive_warning`].
+    pub warning: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +83,12 @@ impl Plugins {
             check_stage(&deployed)?;
             check_table(&deployed)?;
             check_upsert(&deployed)?;
-            let redrive = Redrive::plan(&plugins, &context, &deployed, options.limit, options.skips_right_side).await?;
+
+            let mut redrive =
+                Redrive::plan(&plugins, &context, &deployed, options.limit, options.skips_right_side).await?;
+            if redrive.outcome.sent > 0 || redrive.outcome.remaining > 0 {
+                redrive.outcome.warning = plugins.redrive_warning(&deployed);
+            }
             if options.is_dry_run {
                 Ok(redrive.outcome)
             } else {
@@ -89,6 +96,29 @@ impl Plugins {
             }
         });
         work.await
+    }
+
+    /// Says so if the processor, or a stage of its pipeline, can drop redriven copies as late. A copy keeps its event time, and stream
+    /// time has moved on since. Even the rejected records have advanced it.
+    #[must_use]
+    pub fn redrive_warning(&self, Deployed { name, deployment, .. }: &Deployed) -> Option<String> {
+        let cause = "The dead letters keep their event times, so they can be late";
+        let Some(pipeline) = deployment.pipeline() else {
+            let warning = format!("{cause}, and processor {name} then drops them. A replay gives complete results.");
+            return deployment.drops_late_records().then_some(warning);
+        };
+
+        let processors = self.processors();
+        let deployments = processors.iter().map(|other| &other.deployment);
+        let step = deployments
+            .filter(|other| other.pipeline() == Some(pipeline) && other.drops_late_records())
+            .filter_map(|other| other.stage.as_ref()?.state.as_ref())
+            .min_by_key(|step| step.index)?;
+        Some(format!(
+            "{cause} for step {} ({}), which then drops them. `millstream pipeline replay {pipeline}` gives complete results.",
+            step.index + 1,
+            step.kind()
+        ))
     }
 }
 
@@ -318,15 +348,15 @@ fn check_stage(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Error
     Err(Error::new(Refusal::RepartitionedInput, detail))
 }
 
-/// Each record of a table replaces the row of its key, even if the topic is not compacted.
 fn check_table(Deployed { name, deployment, .. }: &Deployed) -> Result<(), Error> {
-    let Some(stage) = deployment.stage.as_ref().filter(|stage| stage.writes_rows()) else {
+    if !deployment.reads_rows() {
         return Ok(());
+    }
+    let remedy = match deployment.pipeline() {
+        Some(pipeline) => format!("correct pipeline {pipeline} and replay it"),
+        None => "write the current value of each key again".to_owned(),
     };
-    let detail = format!(
-        "processor {name} reads a table, so copies of old records would replace newer rows; correct pipeline {} and replay it",
-        stage.pipeline
-    );
+    let detail = format!("processor {name} reads a table, so copies of old records would replace newer rows; {remedy}");
     Err(Error::new(Refusal::CompactedInput, detail))
 }
 

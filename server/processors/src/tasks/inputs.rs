@@ -221,9 +221,9 @@ impl Job {
         let mut has_waited = false;
         // Each round adds rows to a step or finds an input at its end.
         loop {
-            let targeted = readers.iter_mut().zip(self.inputs.redrive_targets);
-            for (reader, target) in targeted.filter(|(reader, _)| reader.step.is_none()) {
-                reader.step = reader.steps.next(size.rows(), size.bytes(), target);
+            let sides = readers.iter_mut().zip(&self.inputs.skipped_copies);
+            for (reader, skipped) in sides.filter(|(reader, _)| reader.step.is_none()) {
+                reader.step = reader.steps.next(size.rows(), size.bytes(), skipped);
             }
             let unknown = readers
                 .iter()

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use deployment::dead_letter::SkippedCopies;
 use deployment::report::TaskAssignment;
 use futures_util::future::BoxFuture;
 use model::TopicId;
@@ -31,6 +32,18 @@ pub(crate) struct Launch {
     pub(super) changelog_id: TopicId,
     /// The largest result that one of the outputs may accept.
     pub(super) result_bytes: usize,
+}
+
+impl Launch {
+    /// For each input partition.
+    pub(super) fn skipped_copies(&self) -> Vec<SkippedCopies> {
+        let layout = self.parts.placement.layout();
+        let ids = [self.input_id, self.right_id.unwrap_or_default()];
+        let inputs = self.entry.inputs.iter().zip(ids);
+        inputs
+            .map(|(input, id)| SkippedCopies::all(&*layout, &input.topic, id).except_for(self.changelog_id))
+            .collect()
+    }
 }
 
 /// A command from the supervisor to a run.

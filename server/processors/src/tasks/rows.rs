@@ -4,7 +4,7 @@
 //! takes several fetches. It never waits for records that have yet to be produced.
 
 use client::LentRecords;
-use deployment::dead_letter::RedriveTarget;
+use deployment::dead_letter::SkippedCopies;
 use model::record_batch::RecordView;
 use model::{Arrivals, Offset, PartitionIndex};
 use plugin::schemas::Decoder;
@@ -118,11 +118,10 @@ impl Steps {
         !self.builder.is_empty()
     }
 
-    /// Returns a step once it has reached a limit or the end of the input. Its last row may exceed `bytes_max`. It leaves out the redriven
-    /// copies that `target` ignores.
-    pub(super) fn next(&mut self, rows_max: usize, bytes_max: usize, target: RedriveTarget) -> Option<Step> {
+    /// Returns a step once it has reached a limit or the end of the input. Its last row may exceed `bytes_max`. It leaves out `skipped`.
+    pub(super) fn next(&mut self, rows_max: usize, bytes_max: usize, skipped: &SkippedCopies) -> Option<Step> {
         let mut records = std::mem::take(&mut self.records);
-        records.take_while(|record| target.ignores_headers(record.headers) || self.take(record, rows_max, bytes_max));
+        records.take_while(|record| skipped.contains_headers(record.headers) || self.take(record, rows_max, bytes_max));
         if !records.is_empty() {
             self.records = records;
             return Some(self.finish());
@@ -193,13 +192,8 @@ fn push(builder: &mut BatchBuilder, record: RecordView<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use model::Timestamp;
     use model::record_batch::{self, BatchOptions, DecompressionLimit, Records};
-    use model::{Timestamp, TopicId};
-
-    const TARGET: RedriveTarget = RedriveTarget {
-        input: TopicId::ZERO,
-        changelog: TopicId::ZERO,
-    };
 
     fn record(offset: i64, key: Option<&str>, value: Option<&str>) -> Records {
         let mut batch = record_batch::BatchBuilder::new(BatchOptions {
@@ -219,7 +213,7 @@ mod tests {
         let records = offsets.iter().map(|offset| record(*offset, Some("k"), None)).collect();
         steps.add(records, Offset::new(next), Offset::new(end));
         let offsets = |step: &Step| step.batch.rows().map(|row| row.offset().get()).collect();
-        let steps = std::iter::from_fn(|| steps.next(limits[0], limits[1], TARGET));
+        let steps = std::iter::from_fn(|| steps.next(limits[0], limits[1], &SkippedCopies::default()));
         steps.map(|step| (offsets(&step), step.next.get())).collect()
     }
 
@@ -254,7 +248,7 @@ mod tests {
         steps.look_past_tombstones();
         let with_value = |offset| record(offset, Some("k"), (offset == 0 || offset > 2).then_some(""));
         steps.add((0..7).map(with_value).collect(), Offset::new(7), Offset::new(7));
-        let sizes = std::iter::from_fn(|| Some(steps.next(2, 100, TARGET)?.batch.len()));
+        let sizes = std::iter::from_fn(|| Some(steps.next(2, 100, &SkippedCopies::default())?.batch.len()));
         assert_eq!(Vec::from_iter(sizes), [4, 2, 1]);
     }
 
@@ -268,7 +262,7 @@ mod tests {
         let records = LentRecords::from_iter([record(7, None, None)]);
         let mut steps = Steps::new(0, PartitionIndex::new(2), Offset::new(7));
         steps.add(records, Offset::new(8), Offset::new(8));
-        let step = steps.next(9, 100, TARGET).unwrap();
+        let step = steps.next(9, 100, &SkippedCopies::default()).unwrap();
         let row = step.batch.row(0);
         assert_eq!((row.key(), row.value(), row.timestamp().millis()), (None, None, 70));
         assert_eq!(row.headers().collect::<Vec<_>>(), [(&b"h"[..], None)]);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::BackOff;
-use deployment::dead_letter::RedriveTarget;
+use deployment::dead_letter::SkippedCopies;
 use deployment::operation::WindowSpec;
 use deployment::report::TaskAssignment;
 use deployment::running::TaskPhase;
@@ -110,8 +110,7 @@ pub(super) struct Job {
 /// The partitions that a task reads. Each field has the input first, and then the right side of a join.
 pub(super) struct InputPartitions {
     pub(super) partitions: Vec<TopicPartition>,
-    /// The redriven copies that are meant for this task.
-    pub(super) redrive_targets: [RedriveTarget; 2],
+    pub(super) skipped_copies: Vec<SkippedCopies>,
     pub(super) epochs: Epochs,
     pub(super) landmarks: Landmarks,
 }
@@ -129,6 +128,7 @@ pub(super) struct Outputs {
 
 impl Job {
     fn new(launch: Launch) -> Self {
+        let skipped_copies = launch.skipped_copies();
         let deployed = launch.processor.deployed;
         let owner = crate::owner::of(&deployed.deployment);
         let catalog = NodeCatalog::new(
@@ -137,11 +137,9 @@ impl Job {
             Inquirer::Owner(owner.clone()),
         );
 
-        let changelog = launch.changelog_id;
-        let input_ids = [launch.input_id, launch.right_id.unwrap_or_default()];
         let inputs = InputPartitions {
             partitions: launch.entry.inputs.clone(),
-            redrive_targets: input_ids.map(|input| RedriveTarget { input, changelog }),
+            skipped_copies,
             epochs: [None; 2],
             landmarks: [None; 2],
         };
@@ -159,7 +157,7 @@ impl Job {
             },
             task_log: launch.task_log,
             ids: Ids {
-                changelog,
+                changelog: launch.changelog_id,
                 input: input_id(launch.input_id, launch.right_id),
             },
             assignment: launch.assignment,

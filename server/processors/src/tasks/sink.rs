@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{BackOff, CallContext};
+use deployment::dead_letter::SkippedCopies;
 use deployment::running::TaskPhase;
 use deployment::sink::{Sink, SinkCommit, Target};
 use deployment::{Deployment, ProcessorName};
@@ -62,11 +63,13 @@ struct Subject {
     input: TopicPartition,
     input_id: TopicId,
     changelog_id: TopicId,
+    skipped_copies: SkippedCopies,
     entry: Arc<TaskEntry>,
 }
 
 impl SinkTask {
     pub(super) fn new(launch: Launch) -> Self {
+        let skipped_copies = launch.skipped_copies().swap_remove(0);
         let deployed = launch.processor.deployed;
         let subject = Subject {
             parts: launch.parts,
@@ -81,6 +84,7 @@ impl SinkTask {
             input: launch.entry.inputs[0].clone(),
             input_id: launch.input_id,
             changelog_id: launch.changelog_id,
+            skipped_copies,
             entry: launch.entry,
         };
 

@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{CallContext, Client, FetchLimits, Fetched, Start};
-use deployment::dead_letter::RedriveTarget;
+use deployment::dead_letter::SkippedCopies;
 use deployment::placement::{Layout, Placement, TopicLayout};
 use deployment::stage::{LookupTable, RowFormat};
 use memory::{Charge, Purpose, Shortage, Turns};
 use model::causes::describe;
 use model::record_batch::Record;
-use model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
+use model::{Offset, PartitionIndex, Timestamp, TopicName, TopicPartition};
 use pipeline::run::rows::{EventPlace, Truncations, compared_key};
 use plugin::Host;
 use schemas::debezium;
@@ -138,7 +138,7 @@ impl Tables {
         let reader = Reader {
             client: parts.client.clone(),
             context: parts.context.clone(),
-            topic_id: layout.id,
+            skipped_copies: SkippedCopies::all(&*parts.placement.layout(), topic, layout.id),
             decoding: Decoding::new(
                 TopicSchemas::new(&parts.registry, &parts.client, &parts.context, topic),
                 format,
@@ -220,7 +220,7 @@ impl Drop for Table {
 struct Reader {
     client: Client,
     context: CallContext,
-    topic_id: TopicId,
+    skipped_copies: SkippedCopies,
     decoding: Decoding,
     turns: Arc<Turns>,
     host: Arc<dyn Host>,
@@ -329,8 +329,7 @@ impl Reader {
 
     /// Takes the records out of the fetch.
     async fn decode(&mut self, fetched: &mut Fetched) -> Result<Vec<Change>, String> {
-        let is_copy = |record: &Record| RedriveTarget::is_copy_in(self.topic_id, record);
-        fetched.records.retain(|record| !is_copy(record));
+        fetched.records.retain(|record| !self.skipped_copies.contains(record));
 
         let decoded = self.coders.decode_fetched(&self.serdes, fetched, false).await;
         let misfits = decoded.map_err(|error| error.to_string())?;

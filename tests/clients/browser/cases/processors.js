@@ -153,6 +153,7 @@ journey("a_processor_is_fixed_and_its_dead_letters_are_redriven", async ({ open 
   await stateOf(page, "running").waitFor();
   await press(page, "Redrive");
   await check(page, "redrive", page.getByText(`a second time: ${topic}-reader`));
+  await page.getByText("so they can be late").waitFor();
   await press(page, "Redrive 3 dead letters");
   await page.getByText("Sent 3 records.").waitFor();
   await save(page, "Done");

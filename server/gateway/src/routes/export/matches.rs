@@ -10,7 +10,6 @@
 use std::collections::BTreeSet;
 
 use client::{CallContext, Isolation};
-use deployment::dead_letter::RedriveTarget;
 use model::record_batch::Record;
 use model::{PartitionIndex, TopicName};
 use plugin::serde::Part;
@@ -168,6 +167,12 @@ impl Matches {
         Reader::new(&self.permit.gateway.reads, &self.context, &self.topic).with_isolation(self.isolation)
     }
 
+    fn drop_redriven_copies(&self, page: &mut Page) {
+        let plugins = &self.permit.gateway.plugins;
+        let copies = plugins.copies_in(&self.topic, self.offsets.topic_id);
+        page.records.retain(|(_, record)| !copies.contains(record));
+    }
+
     /// With `latest`, it also returns the versions that the records of the page are.
     async fn read_page(&self, pass: &mut Pass, mut limit: usize) -> Result<(Page, Vec<Version>), Problem> {
         // Most matches may have been replaced, and small pages would pass them slowly.
@@ -188,7 +193,7 @@ impl Matches {
             return Ok((page, Vec::new()));
         };
 
-        drop_redriven_copies(&mut page, &pass.remaining);
+        self.drop_redriven_copies(&mut page);
         let versions = self.versions(&page.records).await?;
         let mut kept = Vec::new();
         for (record, version) in std::mem::take(&mut page.records).into_iter().zip(versions) {
@@ -228,7 +233,7 @@ impl Matches {
             let mut page = search
                 .page(&self.reader(), &mut remaining, PAGE_RECORDS_MAX, WAIT_DEFAULT)
                 .await?;
-            drop_redriven_copies(&mut page, &remaining);
+            self.drop_redriven_copies(&mut page);
             found.observe(self.versions(&page.records).await?.into_iter().flatten())?;
 
             if page.next.is_none() {
@@ -349,9 +354,4 @@ fn check_decoded(record: &ReadRecord) -> Result<(), Problem> {
         return Err(problem);
     }
     Err(problem.with_advice("leave such records out with `skip_errors=true`"))
-}
-
-fn drop_redriven_copies(page: &mut Page, remaining: &Remaining) {
-    page.records
-        .retain(|(_, record)| !RedriveTarget::is_copy_in(remaining.topic_id, record));
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{BatchProducers, FetchLimits, Fetched, Isolation, Start};
 use connector::Readable;
-use deployment::dead_letter::RedriveTarget;
 use deployment::sink::Target;
 use deployment::typed_keys::to_plain;
 use model::record_batch::{Record, RecordHeader};
@@ -139,11 +138,7 @@ impl Subject {
         };
         self.entry.set_end(0, fetched.high_watermark);
 
-        let target = RedriveTarget {
-            input: self.input_id,
-            changelog: self.changelog_id,
-        };
-        fetched.records.retain(|record| !target.ignores(record));
+        fetched.records.retain(|record| !self.skipped_copies.contains(record));
         Ok(Read::Records {
             next: fetched.next,
             epoch: fetched.epoch,

@@ -1,0 +1,1 @@
+import{$n as e,an as t}from"./shared-D_5vM3Hz.js";import{o as n,p as r}from"./index-2FfEMsoo.js";function i({text:i}){let[a]=e();return t(r(n(i),a))}export{i as t};
