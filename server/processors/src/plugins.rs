@@ -103,12 +103,12 @@ impl Plugins {
         self.deployments.clone()
     }
 
-    /// All modules, sorted by digest.
     /// The redriven copies in a topic, for a reader of each key's latest value.
     pub fn copies_in(&self, topic: &TopicName, topic_id: TopicId) -> SkippedCopies {
         SkippedCopies::all(&*self.placement.layout(), topic, topic_id)
     }
 
+    /// All modules, sorted by digest.
     pub fn modules(&self) -> Vec<ModuleInfo> {
         self.modules.infos()
     }
