@@ -30,6 +30,8 @@ PARTITIONS = 50
 BATCH_RECORDS = 1000
 LOAD_SECONDS = 60
 ONE_QUEUE = {"share.coordinator.state.topic.num.partitions": 1}
+# On a busy machine, the debug build can take longer than a session to write a few records of 10 MB as JSON.
+NO_FENCING = {"broker.session.timeout.ms": 600_000}
 
 HOARDER = """
 topics:
@@ -74,9 +76,10 @@ pipelines:
 """
 
 
-def start_node(cluster, budget_mib, has_tls=False):
+def start_node(cluster, budget_mib, has_tls=False, settings=None):
     """With TLS, the node has a second listener of each kind for the crowds."""
-    (node,) = cluster.define(combined=1, settings=ONE_NODE | ONE_QUEUE | {"millstream.memory.bytes": budget_mib and budget_mib * MIB})
+    settings = ONE_NODE | ONE_QUEUE | {"millstream.memory.bytes": budget_mib and budget_mib * MIB} | (settings or {})
+    (node,) = cluster.define(combined=1, settings=settings)
     ports = Ports(node.port, node.http_port)
     if has_tls:
         ports = Ports(claim_port(), claim_port(), str(cluster.directory / "node.pem"))
@@ -276,7 +279,7 @@ def http_readers_decompress_only_what_fits(cluster, _admin):
 
 @scenario
 def reads_of_very_large_compressed_records_take_turns(cluster, _admin):
-    node, _ = start_node(cluster, 64)
+    node, _ = start_node(cluster, 64, settings=NO_FENCING)
     value = json.dumps("x" * (10 * MIB))
     batch = wire.batch_of([(b"key", value.encode())], is_compressed=True)
     for topic in ("first", "second"):

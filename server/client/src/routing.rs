@@ -94,14 +94,8 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// Returns a replica's broker if all replicas are offline on live brokers. A broker that is down does not count,
-    /// because it may return with the log.
-    fn without_log(&self, brokers: &Brokers) -> Option<BrokerId> {
-        let is_lost = |id: &BrokerId| self.offline_replicas.contains(id) && brokers.nodes.contains_key(id);
-        self.replicas
-            .iter()
-            .all(is_lost)
-            .then(|| self.replicas.first().copied())?
+    fn are_all_replicas_offline(&self) -> bool {
+        self.replicas.iter().all(|id| self.offline_replicas.contains(id))
     }
 }
 
@@ -286,6 +280,17 @@ impl Client {
         name: &TopicName,
         create: bool,
     ) -> Result<Arc<Topic>, Error> {
+        let (topic, _) = self.ask_topic_and_brokers(context, name, create).await?;
+        Ok(topic)
+    }
+
+    /// Also returns the brokers that were live at the same moment.
+    async fn ask_topic_and_brokers(
+        &self,
+        context: &CallContext,
+        name: &TopicName,
+        create: bool,
+    ) -> Result<(Arc<Topic>, Vec<MetadataResponseBroker>), Error> {
         let wanted = MetadataRequestTopic {
             name: Some(Text::from(name.as_str())),
             ..Default::default()
@@ -306,7 +311,8 @@ impl Client {
             .find(|row| row.name.as_deref() == Some(name.as_str()));
         let row = row.ok_or_else(|| Error::lacking(ApiKey::Metadata, format!("topic {name}")))?;
         Error::check(row.error_code, None, || format!("looking up topic {name}"))?;
-        Ok(self.routing().learn_topic(topic_from(row, name.clone())))
+        let topic = self.routing().learn_topic(topic_from(row, name.clone()));
+        Ok((topic, response.brokers))
     }
 
     /// Fetches metadata for the given topics, or for all, and caches the broker list.
@@ -420,9 +426,13 @@ impl Client {
         if let Some(leader) = found.leader {
             return Ok(leader);
         }
+
+        let mut without_log = None;
+        if found.are_all_replicas_offline() {
+            without_log = self.broker_without_log(context, partition).await?;
+        }
         let error = refused(ErrorCode::LeaderNotAvailable);
-        let brokers = self.brokers(context).await?;
-        match found.without_log(&brokers) {
+        match without_log {
             Some(broker) => Err(Error::Offline {
                 partition: partition.clone(),
                 broker,
@@ -430,6 +440,22 @@ impl Client {
             }),
             None => Err(error),
         }
+    }
+
+    /// Returns a replica's broker if all replicas are offline on live brokers. A broker that is down does not count, because it may
+    /// return with the log. The cache cannot tell: it may have the topic from before that return, and the brokers from after it.
+    async fn broker_without_log(
+        &self,
+        context: &CallContext,
+        partition: &TopicPartition,
+    ) -> Result<Option<BrokerId>, Error> {
+        let (topic, brokers) = self.ask_topic_and_brokers(context, &partition.topic, false).await?;
+        let is_live = |id: &BrokerId| brokers.iter().any(|broker| broker.node_id == id.get());
+
+        let lost = topic
+            .partition(partition.partition)
+            .filter(|found| found.are_all_replicas_offline() && found.replicas.iter().all(is_live));
+        Ok(lost.and_then(|lost| lost.replicas.first().copied()))
     }
 
     pub(crate) async fn coordinator(&self, context: &CallContext, group: &GroupId) -> Result<BrokerId, Error> {

@@ -201,7 +201,8 @@ pub fn plain_text(json: &RawValue) -> Cow<'_, str> {
 
 /// In JSON, a line break can only be whitespace.
 pub(crate) fn push_on_one_line(out: &mut String, json: &str) {
-    out.extend(json.split(['\n', '\r']));
+    // A search for one character skips many bytes at a time, and one for either of two does not.
+    out.extend(json.split('\n').flat_map(|line| line.split('\r')));
 }
 
 fn raw(text: &str) -> Box<RawValue> {

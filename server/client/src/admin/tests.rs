@@ -133,6 +133,22 @@ async fn offsets_of_logs_that_are_not_open_are_not_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replica_that_was_offline_when_its_topic_was_cached_is_not_taken_for_lost() {
+    let node = FakeNode::with_partitions(1);
+    node.state().failed_directory = Some("/data/2".to_owned());
+    let client = node.client();
+    let place = partition("first", 0);
+    client.topic(&context(), &place.topic).await.unwrap();
+
+    node.state().failed_directory = None;
+    let found = client
+        .list_offset(&context(), &place, OffsetSpec::Earliest, Isolation::ReadUncommitted)
+        .await;
+
+    assert_eq!(found.unwrap().map(|listed| listed.offset), Some(Offset::ZERO));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_partition_whose_log_directory_is_offline_is_not_waited_for() {
     let node = FakeNode::with_partitions(1);
     node.state().failed_directory = Some("/data/2".to_owned());
@@ -145,7 +161,7 @@ async fn a_partition_whose_log_directory_is_offline_is_not_waited_for() {
     assert_eq!(error.code(), ErrorCode::LeaderNotAvailable);
     assert!(!error.is_retriable());
     assert!(error.to_string().contains("/data/2 of broker 1"), "{error}");
-    assert_eq!(node.asked(ApiKey::Metadata), 1, "it was looked for once");
+    assert_eq!(node.asked(ApiKey::Metadata), 2, "it was looked for once, and confirmed");
     // The node was restarted, with the disk repaired.
     node.state().failed_directory = None;
     let found = client
