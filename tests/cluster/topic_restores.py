@@ -205,14 +205,21 @@ def a_redriven_copy_stays_a_copy_in_a_restored_topic(cluster, admin):
     pipelines.wait("prices-amounts", "has rejected a record", lambda status: status["steps"][0]["rejected"] == 1)
     pipelines.command("pipeline", "redrive", "prices-amounts")
 
-    # The second topic is restored from the first, in the way that is open to any Kafka client.
     back_up(cluster)
     command(cluster, "topic", "restore", "prices", "--as", "first")
-    command(cluster, "topic", "create", "second", "--partitions", "1", "--config", f"millstream.restore.from={back_up(cluster)}/first")
+    pipelines.apply(AMOUNTS.format(topic="first"))
+
+    # The second topic is restored from the first, in the way that is open to any Kafka client. Its reader starts while the ids are unknown.
+    point = back_up(cluster)
+    metadata = archive_of(cluster) / "points" / point / "metadata.checkpoint"
+    hidden = metadata.rename(cluster.directory / "hidden")
+    command(cluster, "topic", "create", "second", "--partitions", "1", "--config", f"millstream.restore.from={point}/first")
+    until(lambda: restoring(cluster), "health names the cause", lambda text: metadata.name in text)
+    pipelines.apply(AMOUNTS.format(topic="second"))
+    hidden.rename(metadata)
     until_equal(Topic(cluster, "prices").read(), Topic(cluster, "second").read, "the records")
 
     for topic in ("first", "second"):
         equal({"amount": 2}, node.api("GET", f"topics/{topic}/latest?key=a")["value"], f"the latest value in {topic}")
-        pipelines.apply(AMOUNTS.format(topic=topic))
         status = pipelines.wait(f"{topic}-amounts", "has read all", lambda status: status["lag"] == 0 and status["steps"][0]["received"])
         equal(2, status["steps"][0]["received"], f"the records that a pipeline takes from {topic}")

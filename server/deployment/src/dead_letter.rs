@@ -1,14 +1,17 @@
 //! The headers of dead letters, and the records by which they are redriven. See docs/processing/processors.md.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use model::record_batch::{Headers, Record};
 use model::{TopicId, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::operation::{JoinSpec, TimeSource, WindowSpec};
-use crate::placement::Layout;
+use crate::pipeline::DeployedPipeline;
+use crate::placement::Placement;
 use crate::records::Deployment;
+use crate::running::Deployed;
 use crate::stage::{Stage, StateAction};
 
 pub const PREFIX: &[u8] = b"dead-letter.";
@@ -95,20 +98,21 @@ impl RedriveTarget {
 /// The redriven copies that a reader of one topic skips. It has read their originals, and a key may have had a newer value since.
 ///
 /// A copy that a client has passed on to another topic is an ordinary record there.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct SkippedCopies {
     topic_id: TopicId,
-    restored_ids: Vec<TopicId>,
+    /// Asked at each copy with another id, because a reader can start before the restore of its topic has set the earlier ids.
+    source_of_ids: Option<(Arc<dyn Placement>, TopicName)>,
     own: Option<RedriveTarget>,
 }
 
 impl SkippedCopies {
     /// All copies in the topic.
     #[must_use]
-    pub fn all(layout: &dyn Layout, topic: &TopicName, topic_id: TopicId) -> Self {
+    pub fn all(placement: &Arc<dyn Placement>, topic: &TopicName, topic_id: TopicId) -> Self {
         SkippedCopies {
             topic_id,
-            restored_ids: layout.restored_ids(topic.as_str()),
+            source_of_ids: Some((placement.clone(), topic.clone())),
             own: None,
         }
     }
@@ -139,15 +143,50 @@ impl SkippedCopies {
     }
 
     fn contains_target(&self, target: RedriveTarget) -> bool {
-        let is_of_topic = target.input == self.topic_id || self.restored_ids.contains(&target.input);
+        let is_of_topic = target.input == self.topic_id || self.is_earlier_id(target.input);
         is_of_topic && Some(target) != self.own
+    }
+
+    fn is_earlier_id(&self, id: TopicId) -> bool {
+        let source = self.source_of_ids.as_ref();
+        source.is_some_and(|(placement, topic)| placement.layout().restored_ids(topic.as_str()).contains(&id))
+    }
+}
+
+/// Stream time has moved on since the originals came. Even the rejected records have advanced it.
+const LATE_COPIES: &str = "The dead letters keep their event times, so they can be late";
+
+impl Deployed {
+    /// Says so if this processor can drop redriven copies as late.
+    #[must_use]
+    pub fn redrive_warning(&self) -> Option<String> {
+        let name = &self.name;
+        self.deployment
+            .drops_late_records()
+            .then(|| format!("{LATE_COPIES}, and processor {name} then drops them. A replay gives complete results."))
+    }
+}
+
+impl DeployedPipeline {
+    /// Names the first step that can drop redriven copies as late.
+    #[must_use]
+    pub fn redrive_warning(&self) -> Option<String> {
+        let deployments = self.stages.iter().map(|stage| &stage.deployment);
+        let step = deployments
+            .filter(|deployment| deployment.drops_late_records())
+            .find_map(|deployment| deployment.stage.as_ref()?.state.as_ref())?;
+        Some(format!(
+            "{LATE_COPIES} for step {} ({}), which then drops them. `millstream pipeline replay {}` gives complete results.",
+            step.index + 1,
+            step.kind(),
+            self.name
+        ))
     }
 }
 
 impl Deployment {
     /// Whether it drops a record whose event time is too far behind stream time, as that of a redriven copy often is.
-    #[must_use]
-    pub fn drops_late_records(&self) -> bool {
+    fn drops_late_records(&self) -> bool {
         let operation = &self.operation;
         let state = self.stage.as_ref().and_then(|stage| stage.state.as_ref());
         let keeps_time =

@@ -105,7 +105,7 @@ impl Plugins {
 
     /// The redriven copies in a topic, for a reader of each key's latest value.
     pub fn copies_in(&self, topic: &TopicName, topic_id: TopicId) -> SkippedCopies {
-        SkippedCopies::all(&*self.placement.layout(), topic, topic_id)
+        SkippedCopies::all(&self.placement, topic, topic_id)
     }
 
     /// All modules, sorted by digest.

@@ -62,6 +62,17 @@ def a_redrive_of_a_single_table_is_refused_unless_event_time_decides_its_latest_
 
 
 @case
+def a_join_of_two_tables_can_skip_the_dead_letters_of_its_right_side():
+    join = {"type": "table-table", "with": topic_with({"at": "soon"}), "kind": "left"}
+    with Processor(topic_with({"at": START_MS}), time="field:at:ms", join=join) as joined:
+        until_equal(1, lambda: joined.wait().total("rejected"), "the rejected records")
+        assert call("POST", f"{joined.path}/redrive", {}, ok=200).json["held_because"] == "right_side"
+
+        done = call("POST", f"{joined.path}/redrive", {"skip_right_side": True}, ok=200).json
+        assert (done["sent"], done["skipped"], done["held"]) == (0, 1, 0), done
+
+
+@case
 def a_redriven_copy_is_not_the_latest_value_of_its_key():
     new = {"missing": "new"}
     prices = topic_with({}, new)

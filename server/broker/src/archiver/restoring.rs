@@ -15,24 +15,22 @@ use std::time::Duration;
 
 use archive::commands::{Request, Response, RestoreProblem, RestoreProgress};
 use archive::{Host, PointId, TopicSource};
-use config::{Operation, RESTORE_FROM_KEY, RESTORED_AT_KEY, RESTORED_IDS_KEY};
+use config::{Operation, RESTORE_FROM_KEY, RESTORED_AT_KEY};
 use futures_util::future::join_all;
 use metadata::Image;
 use metadata::image::{ConfigResource, TopicImage};
-use model::causes::describe;
 use model::{Fault, FaultCode, TopicId};
 use protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
-use tracing::{info, warn};
+use tracing::info;
 
 use super::peers::{coordinator_of, running};
 use super::{Archiver, lock};
 use crate::components::Components;
 use crate::partitions::Partition;
-use crate::placement::restored_ids;
 use filling::Filling;
 use plan::Plans;
 
@@ -78,11 +76,11 @@ impl Archiver {
                 progress = self.gather_progress(&image).await;
             }
 
-            for (topic, source) in restoring_topics(&image) {
+            for (topic, _) in restoring_topics(&image) {
                 let is_done =
                     |known: &RestoreProgress| known.topic_id == topic.id && known.done.len() == topic.partitions.len();
                 if progress.iter().any(is_done) {
-                    self.finish_restore(&image, topic, source).await;
+                    self.finish_restore(topic).await;
                 }
             }
             self.coordinator.with_term(|term| term.restores = progress);
@@ -136,32 +134,21 @@ impl Archiver {
     }
 
     /// A failure is retried in the next round.
-    async fn finish_restore(&self, image: &Image, topic: &TopicImage, source: &str) {
+    async fn finish_restore(&self, topic: &TopicImage) {
         let change = |name: &'static str, operation: Operation, value: String| AlterableConfig {
             name: name.into(),
             config_operation: operation as i8,
             value: Some(value.into()),
             ..Default::default()
         };
-        let mut configs = vec![
-            // The controller compares the id, because the name may belong to another restore by now.
-            change(RESTORE_FROM_KEY, Operation::Delete, topic.id.to_string()),
-            change(RESTORED_AT_KEY, Operation::Set, self.host.now().millis().to_string()),
-        ];
-        if restored_ids(image, topic.name.as_str()).is_empty() {
-            match self.restored_ids(source).await {
-                Ok(ids) => configs.push(change(RESTORED_IDS_KEY, Operation::Set, ids)),
-                // The topic is whole, so it must open even if its point has been deleted since.
-                Err(error) => {
-                    warn!(topic = %topic.name, error = describe(&error), "cannot read the id of the original topic")
-                }
-            }
-        }
-
         let resource = AlterConfigsResource {
             resource_type: TOPIC_CONFIG,
             resource_name: topic.name.as_str().into(),
-            configs,
+            configs: vec![
+                // The controller compares the id, because the name may belong to another restore by now.
+                change(RESTORE_FROM_KEY, Operation::Delete, topic.id.to_string()),
+                change(RESTORED_AT_KEY, Operation::Set, self.host.now().millis().to_string()),
+            ],
             ..Default::default()
         };
         let request = IncrementalAlterConfigsRequest {

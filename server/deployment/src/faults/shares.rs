@@ -266,8 +266,12 @@ impl ProcessorStatus {
             code: FaultCode::RejectedRecords,
             condition: "has rejected records",
             what: format!("went to {}.{reason}", self.deployed.name.dead_letter_topic()),
-            remedy: "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed \
-                     or they belong to the right side of a join.",
+            remedy: if self.deployed.deployment.reads_rows() {
+                "Correct its input, and write the current value of each rejected key again. Or correct its configuration, and replay it."
+            } else {
+                "Correct its configuration or its input. Then redrive the dead letters, or replay if their windows have closed \
+                 or they belong to the right side of a join."
+            },
         }
     }
 

@@ -206,6 +206,18 @@ fn waiting_results_are_a_warning_until_they_are_overdue_or_the_clock_has_closed_
 }
 
 #[test]
+fn no_redrive_is_advised_for_a_table_which_would_refuse_it() {
+    for (fields, is_advised) in [(r#""table":{}"#, false), (r#""table":{"history_ms":1000}"#, true)] {
+        let mut status = processor(1, fields);
+        read(&mut status, 0, 1000, r#"{"rejected":1}"#);
+
+        let remedy = &status.warnings(Timestamp::from_millis(0))[0].remedy;
+
+        assert_eq!(remedy.contains("redrive"), is_advised, "{remedy}");
+    }
+}
+
+#[test]
 fn dead_letters_are_not_explained_by_a_record_without_a_key() {
     let mut status = join(2, "");
     read(&mut status, 1, 1000, r#"{"rejected":1}"#);

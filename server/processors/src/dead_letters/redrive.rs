@@ -21,6 +21,7 @@ use client::log_bounds::{Bounds, partitions_of};
 use client::{CallContext, Client, ProduceRecord};
 use deployment::ProcessorName;
 use deployment::dead_letter::{Offsets, RedriveProgress, RedriveTarget, UnconfirmedRedrive};
+use deployment::pipeline::PipelineName;
 use deployment::running::Deployed;
 use model::{ErrorCode, TopicName, TopicPartition};
 
@@ -81,11 +82,13 @@ impl Plugins {
                 .processor(&name)
                 .ok_or_else(|| Error::unknown_processor(&name))?;
             check_stage(&deployed)?;
-            check_table(&deployed)?;
             check_upsert(&deployed)?;
 
             let mut redrive =
                 Redrive::plan(&plugins, &context, &deployed, options.limit, options.skips_right_side).await?;
+            if redrive.outcome.sent > 0 {
+                check_table(&deployed)?;
+            }
             if redrive.outcome.sent > 0 || redrive.outcome.remaining > 0 {
                 redrive.outcome.warning = plugins.redrive_warning(&deployed);
             }
@@ -98,27 +101,13 @@ impl Plugins {
         work.await
     }
 
-    /// Says so if the processor, or a stage of its pipeline, can drop redriven copies as late. A copy keeps its event time, and stream
-    /// time has moved on since. Even the rejected records have advanced it.
+    /// Says so if the processor, or a stage of its pipeline, can drop redriven copies as late.
     #[must_use]
-    pub fn redrive_warning(&self, Deployed { name, deployment, .. }: &Deployed) -> Option<String> {
-        let cause = "The dead letters keep their event times, so they can be late";
-        let Some(pipeline) = deployment.pipeline() else {
-            let warning = format!("{cause}, and processor {name} then drops them. A replay gives complete results.");
-            return deployment.drops_late_records().then_some(warning);
-        };
-
-        let processors = self.processors();
-        let deployments = processors.iter().map(|other| &other.deployment);
-        let step = deployments
-            .filter(|other| other.pipeline() == Some(pipeline) && other.drops_late_records())
-            .filter_map(|other| other.stage.as_ref()?.state.as_ref())
-            .min_by_key(|step| step.index)?;
-        Some(format!(
-            "{cause} for step {} ({}), which then drops them. `millstream pipeline replay {pipeline}` gives complete results.",
-            step.index + 1,
-            step.kind()
-        ))
+    pub fn redrive_warning(&self, deployed: &Deployed) -> Option<String> {
+        match deployed.deployment.pipeline() {
+            Some(name) => self.pipeline(&PipelineName::new(name).ok()?)?.redrive_warning(),
+            None => deployed.redrive_warning(),
+        }
     }
 }
 

@@ -37,11 +37,11 @@ pub(crate) struct Launch {
 impl Launch {
     /// For each input partition.
     pub(super) fn skipped_copies(&self) -> Vec<SkippedCopies> {
-        let layout = self.parts.placement.layout();
+        let placement = &self.parts.placement;
         let ids = [self.input_id, self.right_id.unwrap_or_default()];
         let inputs = self.entry.inputs.iter().zip(ids);
         inputs
-            .map(|(input, id)| SkippedCopies::all(&*layout, &input.topic, id).except_for(self.changelog_id))
+            .map(|(input, id)| SkippedCopies::all(placement, &input.topic, id).except_for(self.changelog_id))
             .collect()
     }
 }

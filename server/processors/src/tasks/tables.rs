@@ -138,7 +138,7 @@ impl Tables {
         let reader = Reader {
             client: parts.client.clone(),
             context: parts.context.clone(),
-            skipped_copies: SkippedCopies::all(&*parts.placement.layout(), topic, layout.id),
+            skipped_copies: SkippedCopies::all(&parts.placement, topic, layout.id),
             decoding: Decoding::new(
                 TopicSchemas::new(&parts.registry, &parts.client, &parts.context, topic),
                 format,

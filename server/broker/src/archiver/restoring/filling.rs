@@ -8,6 +8,8 @@ use archive::commands::{RestoreProblem, RestoreProgress};
 use archive::{ArchivedLog, Contents, Copying, Host, SourceError, TopicSource, restored_producer};
 use bytes::Bytes;
 use client::CallContext;
+use client::admin::{ConfigChange, ConfigResource};
+use config::RESTORED_IDS_KEY;
 use futures_util::{StreamExt, stream};
 use model::{Arrivals, ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
 use replication::{Marker, MarkerCondition};
@@ -166,6 +168,7 @@ impl Archiver {
                 return Err(RestoreError::FarStart(log.topic.clone()));
             }
             if partition.index() == PartitionIndex::new(0) {
+                self.restore_ids(filling, &partition).await?;
                 self.restore_plugins(filling, &partition, log).await?;
                 self.restore_offsets(filling, &partition, log).await?;
             }
@@ -184,6 +187,24 @@ impl Archiver {
 
         lock(&filling.done).insert(partition.index(), epoch);
         Ok(())
+    }
+
+    /// Readers recognize the copies of earlier redrives by the ids of the original.
+    async fn restore_ids(&self, filling: &Filling, partition: &Partition) -> Result<(), RestoreError> {
+        let source = filling.source.as_ref().map_err(Clone::clone)?;
+        let ids = self.original_ids(source).await?;
+
+        // The name may belong to another topic by now.
+        if partition.is_deleted() {
+            return Err(RestoreError::Log(ErrorCode::UnknownTopicOrPartition));
+        }
+
+        let context = CallContext::node();
+        let resource = ConfigResource::Topic(partition.topic().clone());
+        let value = Vec::from_iter(ids.iter().map(ToString::to_string)).join(",");
+        let changes = [ConfigChange::Set(RESTORED_IDS_KEY.to_owned(), value)];
+        let altered = self.client.alter_configs(&context, &resource, &changes, false).await;
+        altered.map_err(RestoreError::Ids)
     }
 
     /// Without its validator, the topic would accept what the original has refused.

@@ -16,20 +16,18 @@ use tokio::time::timeout;
 
 use super::source::{RestoreError, check_whole, logs_of};
 use crate::archiver::{Archiver, lock};
-use crate::placement::restored_ids;
 
 /// A further request displaces the oldest.
 const PLANS_MAX: usize = 16;
 /// How long a request waits for its plan. The client then asks again.
 const POLL_WAIT_MAX: Duration = Duration::from_secs(1);
-/// A topic that is restored again and again forgets its oldest ids.
-const RESTORED_IDS_MAX: usize = 100;
 /// They describe a move or a restore of the original.
-const DROPPED_KEYS: [&str; 4] = [
+const DROPPED_KEYS: [&str; 5] = [
     "follower.replication.throttled.replicas",
     "leader.replication.throttled.replicas",
     RESTORE_FROM_KEY,
     RESTORED_AT_KEY,
+    RESTORED_IDS_KEY,
 ];
 
 /// The latest requests, each with its answer once there is one.
@@ -149,19 +147,7 @@ impl Archiver {
         Ok(())
     }
 
-    /// The value of [`RESTORED_IDS_KEY`] for a topic that a client has created without a plan.
-    pub(super) async fn restored_ids(&self, source: &str) -> Result<String, RestoreError> {
-        let source: TopicSource = source.parse()?;
-        let listing = self.list().await?;
-        let point = archive::choose(&listing.points, Some(At::Point(source.point)), true)?;
-        let image = self.image_of(point).await?;
-
-        let topic = image.topics.by_name(source.topic.as_str());
-        let topic = topic.ok_or(RestoreError::NoTopic(source.topic))?;
-        Ok(ids_of(&image, topic))
-    }
-
-    async fn image_of(&self, point: &Point) -> Result<Image, RestoreError> {
+    pub(super) async fn image_of(&self, point: &Point) -> Result<Image, RestoreError> {
         let snapshot = archive::read_metadata(&self.host, point).await?;
         (self.decode_snapshot)(&snapshot).map_err(RestoreError::Metadata)
     }
@@ -186,7 +172,6 @@ impl Archiver {
         let mut configs = texts(image.configs.of(&ConfigResource::topic(topic.name.as_str())));
         configs.retain(|key, _| !DROPPED_KEYS.contains(&key.as_str()));
         configs.insert(RESTORE_FROM_KEY.to_owned(), source.to_string());
-        configs.insert(RESTORED_IDS_KEY.to_owned(), ids_of(image, topic));
 
         let mut offsets = BTreeMap::new();
         if source.wants_offsets {
@@ -202,14 +187,6 @@ impl Archiver {
             passed_over: None,
         })
     }
-}
-
-/// The earlier ids of the topic and then its own, separated by commas.
-fn ids_of(image: &Image, topic: &TopicImage) -> String {
-    let mut ids = restored_ids(image, topic.name.as_str());
-    ids.push(topic.id);
-    let newest = &ids[ids.len().saturating_sub(RESTORED_IDS_MAX)..];
-    Vec::from_iter(newest.iter().map(ToString::to_string)).join(",")
 }
 
 fn archived_bytes(contents: &Contents, topic: &TopicImage) -> u64 {

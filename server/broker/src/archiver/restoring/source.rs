@@ -12,10 +12,14 @@ use deployment::TopicPlugins;
 use deployment::records::{DEPLOYMENTS_TOPIC, DeploymentsKey, decode_value, is_same_topic};
 use model::causes::describe;
 use model::record_batch::{Batch, BatchError, Batches, DecompressionLimit, RecordReader};
-use model::{ErrorCode, ProducerId, TopicName};
+use model::{ErrorCode, ProducerId, TopicId, TopicName};
 
 use crate::archiver::Archiver;
 use crate::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::placement::restored_ids;
+
+/// A topic that is restored again and again forgets its oldest ids.
+const RESTORED_IDS_MAX: usize = 100;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RestoreError {
@@ -44,6 +48,8 @@ pub(super) enum RestoreError {
     Load(#[from] LoadError),
     #[error("cannot bind the plugins of the topic: {0}")]
     Plugins(String),
+    #[error("cannot store the id of the original topic: {0}")]
+    Ids(client::Error),
     #[error("group {0} has consumers: stop them, so that it can take its offsets")]
     ActiveGroup(String),
     #[error(transparent)]
@@ -67,6 +73,7 @@ impl RestoreError {
                 RestoreError::Read(ReadError::Store(_))
                     | RestoreError::Log(_)
                     | RestoreError::Plugins(_)
+                    | RestoreError::Ids(_)
                     | RestoreError::ActiveGroup(_)
                     | RestoreError::Offsets(_)
             ),
@@ -76,10 +83,25 @@ impl RestoreError {
 
 impl Archiver {
     pub(super) async fn read_source(&self, source: &TopicSource) -> Result<Contents, RestoreError> {
-        let point = archive::read_point(&self.host, source.point).await?;
-        let point = point.ok_or(ChoiceError::Unknown(source.point))?;
+        let point = self.point_of(source).await?;
         check_whole(source, &point)?;
         Ok(archive::read_contents(&self.host, &point).await?)
+    }
+
+    /// The ids that the original has had, oldest first.
+    pub(super) async fn original_ids(&self, source: &TopicSource) -> Result<Vec<TopicId>, RestoreError> {
+        let image = self.image_of(&self.point_of(source).await?).await?;
+        let topic = image.topics.by_name(source.topic.as_str());
+        let topic = topic.ok_or_else(|| RestoreError::NoTopic(source.topic.clone()))?;
+
+        let mut ids = restored_ids(&image, topic.name.as_str());
+        ids.push(topic.id);
+        Ok(ids.split_off(ids.len().saturating_sub(RESTORED_IDS_MAX)))
+    }
+
+    async fn point_of(&self, source: &TopicSource) -> Result<Point, RestoreError> {
+        let point = archive::read_point(&self.host, source.point).await?;
+        Ok(point.ok_or(ChoiceError::Unknown(source.point))?)
     }
 
     /// The producers whose commit was decided at the point. It has been acknowledged, so it counts although markers are missing.
