@@ -153,6 +153,7 @@ impl<D: Disk> MetadataLog<D> {
         let start = Start {
             clean: false,
             recovery_point,
+            // No checkpoint has it. The leader epochs decide, and this value counts only if they are lost.
             log_start_offset: ids.last().map_or(Offset::ZERO, |id| id.end_offset.min(recovery_point)),
             had_segment_list: false,
         };
@@ -208,7 +209,6 @@ impl<D: Disk> MetadataLog<D> {
         damage: Vec<DamagedRange>,
         now: Timestamp,
     ) -> Result<(), MetadataLogError> {
-        let io = MetadataLogError::io;
         let damage = self.recover_pending_write(damage, now)?;
         let snapshot_end = newest.map_or(Offset::ZERO, |id| id.end_offset);
         if let Some(damage) = damage.iter().find(|damage| damage.to > snapshot_end) {
@@ -230,10 +230,7 @@ impl<D: Disk> MetadataLog<D> {
         }
         if !damage.is_empty() {
             // The snapshot covers the damage. Other nodes must be sent the snapshot instead of these records.
-            let skipped = self.log.delete_records_before(snapshot_end, snapshot_end);
-            skipped
-                .map_err(io::Error::other)
-                .map_err(io("cannot advance the start offset of the metadata log"))?;
+            self.advance_start(snapshot_end)?;
         }
         Ok(())
     }

@@ -47,10 +47,7 @@ impl<D: Disk> MetadataLog<D> {
             if next.id.end_offset > committed {
                 break;
             }
-            self.log
-                .delete_records_before(next.id.end_offset, committed)
-                .map_err(|_| io::Error::other("the log start offset cannot exceed the high watermark"))
-                .map_err(io("cannot advance the start offset of the metadata log"))?;
+            self.advance_start(next.id.end_offset)?;
             self.log
                 .enforce_retention(now, committed)
                 .map_err(io("cannot delete old metadata log segments"))?;

@@ -1,6 +1,9 @@
-//! Removes records from the end of the metadata log.
+//! Removes records from either end of the metadata log.
+
+use std::io;
 
 use model::{Offset, Timestamp};
+use storage::DeleteRecordsError;
 use storage::disk::{Disk, File, OpenMode};
 
 use super::{MetadataLog, MetadataLogError, record_point};
@@ -32,6 +35,20 @@ impl<D: Disk> MetadataLog<D> {
         let end = end.map_err(MetadataLogError::io("cannot truncate the metadata log"))?;
         self.history.truncate(end);
         Ok(())
+    }
+
+    /// Removes the records before `start`, which a snapshot covers.
+    pub(super) fn advance_start(&mut self, start: Offset) -> Result<(), MetadataLogError> {
+        let error = match self.log.delete_records_before(start, start) {
+            Ok(_) => return Ok(()),
+            // Its kind tells a full disk, which the node waits out, from a failed one.
+            Err(DeleteRecordsError::Io(error)) => error,
+            Err(error @ DeleteRecordsError::AboveHighWatermark { .. }) => io::Error::other(error),
+        };
+        Err(MetadataLogError::Io {
+            what: "cannot advance the start offset of the metadata log",
+            error,
+        })
     }
 
     pub(super) fn restart_at(&mut self, start: Offset, now: Timestamp) -> Result<(), MetadataLogError> {

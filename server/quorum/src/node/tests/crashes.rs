@@ -1,6 +1,6 @@
 //! Runs random operations with repeated power failures at random I/O calls on the same disk.
 
-use storage::disk::{File, OpenMode};
+use storage::disk::{Fault, File, OpenMode, Operation};
 
 use super::*;
 
@@ -209,8 +209,8 @@ fn a_full_disk_refuses_the_operation_and_the_node_goes_on() {
     let mut node = open(&disk, options(directory_id, 1), at(1)).unwrap();
     join(&mut node, 1, at(2)).unwrap();
     let end = node.latest.end_offset;
-    disk.inject(storage::disk::Fault {
-        operation: storage::disk::Operation::Write,
+    disk.inject(Fault {
+        operation: Operation::Write,
         skip: 0,
         error: std::io::ErrorKind::StorageFull,
         lasting: false,
@@ -226,6 +226,53 @@ fn a_full_disk_refuses_the_operation_and_the_node_goes_on() {
             .by_name(TopicName::new("t").unwrap().as_str())
             .is_some()
     );
+}
+
+/// Returns how many snapshots were left while the disk was full.
+fn clean_with(fault: Fault) -> usize {
+    let disk = SimDisk::new(1);
+    let mut small = options(formatted(&disk), 1);
+    small.log.segment_size_bytes = 1024;
+    small.log.retention_bytes = 1;
+    small.no_op_interval = Duration::from_mins(1);
+    let mut node = open(&disk, small, at(1)).unwrap();
+    join(&mut node, 1, at(2)).unwrap();
+    for millis in 3..6 {
+        call(&mut node, create(&format!("t{millis}"), 5), at(millis)).unwrap();
+        node.request_snapshot();
+        let job = node.begin_snapshot(at(millis)).unwrap();
+        node.snapshot_done(job.run(), at(millis));
+    }
+    let snapshots = || crate::snapshot_file::list(&disk, &directory().join("__cluster_metadata-0")).unwrap();
+    let newest = snapshots().pop().unwrap();
+
+    disk.inject(fault);
+    let ticked = node.tick(at(2_500), &mut Seeded(1));
+    assert!(ticked.is_ok(), "{fault:?}: {ticked:?}");
+    let left = snapshots().len();
+
+    disk.clear_faults();
+    node.tick(at(5_000), &mut Seeded(2)).unwrap();
+    assert_eq!(snapshots(), [newest], "{fault:?}");
+    call(&mut node, create("w", 1), at(5_001)).unwrap();
+    left
+}
+
+#[test]
+fn a_full_disk_delays_the_deletion_of_old_snapshots_and_the_node_goes_on() {
+    for operation in [Operation::Open, Operation::Write, Operation::Rename] {
+        let fault = |skip| Fault {
+            operation,
+            skip,
+            error: std::io::ErrorKind::StorageFull,
+            lasting: true,
+        };
+
+        // Each call fails in turn, until the fault comes too late to delay anything.
+        let delayed = (0..100).take_while(|skip| clean_with(fault(*skip)) > 1).count();
+
+        assert!((1..100).contains(&delayed), "{operation:?}: {delayed}");
+    }
 }
 
 #[test]
@@ -271,8 +318,8 @@ fn decisions_behind_a_sync_are_one_batch_and_are_taken_back_if_it_cannot_be_writ
         decide(&mut node, name);
     }
     assert_eq!(node.log.end().offset, first);
-    disk.inject(storage::disk::Fault {
-        operation: storage::disk::Operation::Write,
+    disk.inject(Fault {
+        operation: Operation::Write,
         skip: 0,
         error: std::io::ErrorKind::StorageFull,
         lasting: false,
