@@ -4,8 +4,9 @@ import concurrent.futures
 import contextlib
 
 from tests.cluster.steps.load import JavaLoad, LibrdkafkaLoad
-from tests.cluster.steps.scenario import extended_scenario, scenario
+from tests.cluster.steps.scenario import equal, extended_scenario, scenario
 from tests.cluster.steps.topic import all_topics
+from tests.harness.cluster import until
 
 
 def roll(cluster, admin, load_kind):
@@ -51,3 +52,20 @@ def last_broker_to_stop_never_lists_no_brokers(cluster, _admin):
             stopped.result()
             node.start()
     assert counts == {1}, f"the broker listed {counts} brokers"
+
+
+@scenario
+def restart_with_a_metadata_snapshot_reports_no_wrong_log_start(cluster, admin):
+    (node,) = cluster.form(combined=1, settings={"metadata.log.max.record.bytes.between.snapshots": 1024})
+    topic = admin.create("orders", partitions=30, replication_factor=1)
+    topic.write("first")
+
+    def snapshot_ends():
+        return [int(path.name[:20]) for path in node.log_directory.glob("__cluster_metadata-0/0*.checkpoint")]
+
+    until(snapshot_ends, "the node has written a snapshot", any)
+    node.stop()
+    node.start()
+
+    equal(["first"], topic.read(), "records")
+    equal([], [line for line in node.log().splitlines() if "log start offset" in line], "warnings")

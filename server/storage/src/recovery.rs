@@ -77,6 +77,8 @@ pub struct Recovery {
     pub bytes_cut: u64,
     /// The number of segments whose indexes were rebuilt.
     pub indexes_rebuilt: usize,
+    /// The leader epochs overruled [`Start::log_start_offset`], and a crash does not explain the difference.
+    pub corrected_log_start: bool,
     pub damage: Vec<DamagedRange>,
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use coordinator::transaction::Markers;
@@ -24,6 +25,9 @@ use super::loading::load;
 use crate::clock::Clock;
 use crate::partitions::{Committed, Partition};
 
+/// While a disk is full, every request that writes is refused.
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_mins(1);
+
 enum Phase<S> {
     Loading,
     Active(Runner<S>),
@@ -39,6 +43,28 @@ struct State<S> {
     next_token: u64,
     /// When the task wakes up next.
     next_tick: Option<Monotonic>,
+    logged_refusals: LoggedRefusals,
+}
+
+/// When each cause of a refused append was last logged.
+#[derive(Default)]
+struct LoggedRefusals(BTreeMap<i16, Monotonic>);
+
+impl LoggedRefusals {
+    /// Returns whether to log this refusal.
+    fn admit(&mut self, code: ErrorCode, now: Monotonic) -> bool {
+        // The change of the in-sync replicas is already logged, and a fenced producer is told so.
+        if matches!(code, ErrorCode::NotEnoughReplicas | ErrorCode::InvalidProducerEpoch) {
+            return false;
+        }
+
+        let last = self.0.get(&code.code());
+        let is_due = last.is_none_or(|last| now.since(*last) >= REFUSAL_LOG_INTERVAL);
+        if is_due {
+            self.0.insert(code.code(), now);
+        }
+        is_due
+    }
 }
 
 /// Starts an attempt to write a transaction's markers. It is called under the coordinator's lock.
@@ -59,6 +85,8 @@ struct Appends<'a> {
     guard: Option<VerificationGuard>,
     uncommitted: Vec<Committed>,
     committed_end: Option<Offset>,
+    logged_refusals: &'a mut LoggedRefusals,
+    now: Monotonic,
 }
 
 impl<S: Shard + Send + 'static> Coordinator<S> {
@@ -75,6 +103,7 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
             callers: BTreeMap::new(),
             next_token: 0,
             next_tick: None,
+            logged_refusals: LoggedRefusals::default(),
         };
         let coordinator = Arc::new(Coordinator {
             partition,
@@ -228,16 +257,18 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
         let Phase::Active(runner) = &mut state.phase else {
             return;
         };
+        let now = Now {
+            // Offset expiration uses this time.
+            wall: self.clock.for_ages(),
+            monotonic: self.clock.monotonic(),
+        };
         let mut log = Appends {
             partition: &self.partition,
             guard,
             uncommitted: Vec::new(),
             committed_end: None,
-        };
-        let now = Now {
-            // Offset expiration uses this time.
-            wall: self.clock.for_ages(),
-            monotonic: self.clock.monotonic(),
+            logged_refusals: &mut state.logged_refusals,
+            now: now.monotonic,
         };
         // The caller's connection may be gone.
         let respond = |token, response| {
@@ -337,9 +368,7 @@ impl Log for Appends<'_> {
     }
 
     fn refused(&mut self, code: ErrorCode) {
-        // The change of the in-sync replicas is already logged, and every commit would repeat this. A fenced producer is
-        // told so.
-        if !matches!(code, ErrorCode::NotEnoughReplicas | ErrorCode::InvalidProducerEpoch) {
+        if self.logged_refusals.admit(code, self.now) {
             warn!(topic = %self.partition.topic(), partition = %self.partition.index(), %code, "cannot append the coordinator's records");
         }
     }

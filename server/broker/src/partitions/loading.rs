@@ -600,6 +600,9 @@ fn report(partition: &TopicPartition, recovery: &Recovery) {
             "log recovered"
         );
     }
+    if recovery.corrected_log_start {
+        warn!(topic = %partition.topic, partition = %partition.partition, "the checkpointed log start offset was wrong; took it from the leader epochs");
+    }
     if !recovery.damage.is_empty() {
         let ranges = recovery.damage.len();
         warn!(topic = %partition.topic, partition = %partition.partition, ranges, "the log has damaged records");

@@ -213,6 +213,38 @@ fn bounds_suite<D: Disk>(disk: &D, path: &Path) {
     assert_eq!(ask(8, 10 * size, 8, true), 8);
 }
 
+#[test]
+fn a_log_start_checkpoint_that_lags_after_a_crash_is_not_reported_as_wrong() {
+    let cases = [
+        (false, 2, false),
+        (false, 4, false),
+        (false, 6, true),
+        (true, 2, true),
+        (true, 4, false),
+    ];
+
+    for (clean, checkpointed, is_wrong) in cases {
+        let disk = SimDisk::new(1);
+        let path = Path::new("/t-0");
+        let (mut log, _) = open(&disk, path, LogOptions::default(), Start::default());
+        for _ in 0..8 {
+            log.append(&batch(&["v"]), CLIENT, NOW).unwrap();
+        }
+        log.delete_records_before(Offset::new(4), Offset::new(8)).unwrap();
+        let start = Start {
+            clean,
+            recovery_point: log.close().unwrap(),
+            log_start_offset: Offset::new(checkpointed),
+            had_segment_list: false,
+        };
+
+        let (log, recovery) = open(&disk, path, LogOptions::default(), start);
+
+        assert_eq!(log.log_start_offset(), Offset::new(4), "{start:?}");
+        assert_eq!(recovery.corrected_log_start, is_wrong, "{start:?}");
+    }
+}
+
 fn reopen_suite<D: Disk>(disk: &D, path: &Path) {
     let (mut log, _) = open(disk, path, small_segments(), Start::default());
     for index in 0..10 {

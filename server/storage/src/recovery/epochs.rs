@@ -40,7 +40,7 @@ impl<D: Disk> Opening<'_, D> {
     /// Determines the log start offset. The epochs are truncated to that offset before it is checkpointed, so valid
     /// epochs are a second source. A corrupt digit in the checkpoint therefore cannot hide records or restore deleted
     /// ones.
-    pub(super) fn log_start(&self, opened: &Opened<D::File>) -> io::Result<Offset> {
+    pub(super) fn log_start(&mut self, opened: &Opened<D::File>) -> io::Result<Offset> {
         let first = opened
             .segments
             .first()
@@ -67,11 +67,11 @@ impl<D: Disk> Opening<'_, D> {
                 return Ok(recorded);
             }
         }
-        let (directory, log_start) = (self.directory.display(), oldest.max(first));
-        if log_start == recorded {
-            return Ok(recorded);
-        }
-        warn!(%directory, %recorded, %log_start, "the checkpointed log start offset does not match the leader epochs");
+
+        // A crash can come between the change of the epochs and the checkpoint.
+        let log_start = oldest.max(first);
+        let is_only_behind = recorded < log_start && !self.start.clean;
+        self.recovery.corrected_log_start = log_start != recorded && !is_only_behind;
         Ok(log_start)
     }
 

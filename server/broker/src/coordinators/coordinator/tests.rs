@@ -141,3 +141,16 @@ async fn after_a_partial_append_the_shard_answers_as_it_would_after_a_restart() 
     assert!((1..300).contains(&served), "{served}");
     assert_eq!(committed_offsets(&start(&broker, &partition)).await, served);
 }
+
+#[test]
+fn each_cause_of_refused_appends_is_logged_once_a_minute() {
+    let mut logged = LoggedRefusals::default();
+    let mut admit = |code, millis| logged.admit(code, Monotonic::from_millis(millis));
+
+    assert!(admit(ErrorCode::KafkaStorageError, 0));
+    assert!(admit(ErrorCode::MessageTooLarge, 1));
+    assert!(!admit(ErrorCode::KafkaStorageError, 59_999));
+    assert!(admit(ErrorCode::KafkaStorageError, 60_000));
+    assert!(!admit(ErrorCode::KafkaStorageError, 60_001));
+    assert!(!admit(ErrorCode::NotEnoughReplicas, 60_002));
+}
