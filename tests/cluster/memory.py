@@ -30,7 +30,7 @@ PARTITIONS = 50
 BATCH_RECORDS = 1000
 LOAD_SECONDS = 60
 ONE_QUEUE = {"share.coordinator.state.topic.num.partitions": 1}
-# On a busy machine, the debug build can take longer than a session to write a few records of 10 MB as JSON.
+# On a busy machine, an unoptimised gateway can take longer than a session to write a few records of 10 MB as JSON.
 NO_FENCING = {"broker.session.timeout.ms": 600_000}
 
 HOARDER = """

@@ -104,8 +104,9 @@ impl Plugins {
     /// Says so if the processor, or a stage of its pipeline, can drop redriven copies as late.
     #[must_use]
     pub fn redrive_warning(&self, deployed: &Deployed) -> Option<String> {
-        match deployed.deployment.pipeline() {
-            Some(name) => self.pipeline(&PipelineName::new(name).ok()?)?.redrive_warning(),
+        let name = deployed.deployment.pipeline();
+        match name.and_then(|name| self.pipeline(&PipelineName::new(name).ok()?)) {
+            Some(pipeline) => pipeline.redrive_warning(),
             None => deployed.redrive_warning(),
         }
     }

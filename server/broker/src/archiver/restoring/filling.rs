@@ -36,6 +36,8 @@ pub(super) struct Filling {
     source: Result<TopicSource, SourceError>,
     contents: OnceCell<Contents>,
     committing: OnceCell<BTreeSet<ProducerId>>,
+    /// Set once the topic's configuration has the ids of the original.
+    ids_restored: OnceCell<()>,
     /// Each with the leader epoch in which it was found to be whole.
     done: Mutex<BTreeMap<PartitionIndex, LeaderEpoch>>,
     problem: Mutex<Option<RestoreProblem>>,
@@ -48,6 +50,7 @@ impl Filling {
             source: source.parse(),
             contents: OnceCell::new(),
             committing: OnceCell::new(),
+            ids_restored: OnceCell::new(),
             done: Mutex::default(),
             problem: Mutex::default(),
         }
@@ -168,7 +171,8 @@ impl Archiver {
                 return Err(RestoreError::FarStart(log.topic.clone()));
             }
             if partition.index() == PartitionIndex::new(0) {
-                self.restore_ids(filling, &partition).await?;
+                let restore_ids = || self.restore_ids(filling, &partition);
+                filling.ids_restored.get_or_try_init(restore_ids).await?;
                 self.restore_plugins(filling, &partition, log).await?;
                 self.restore_offsets(filling, &partition, log).await?;
             }
