@@ -467,16 +467,20 @@ def markers_that_kafka_loses_change_no_result(cluster, admin):
     def state():
         return transaction.describe(cluster, "copy.task-0")["TransactionState"]
 
+    def is_about_to_commit():
+        """A task writes its changelog once the results are acknowledged. Before that, it may need the output's leader again."""
+        described = transaction.describe(cluster, "copy.task-0")
+        topics = [topic["Topic"] for topic in described["Topics"]]
+        return described["TransactionState"] == "Ongoing" and any("changelog" in name for name in topics)
+
     def freeze_in_transaction():
-        """A task commits every 100 ms, so this takes a few attempts."""
+        """A task commits within 100 ms, so each attempt waits a little longer than the last."""
         sent.append(f"value-{len(sent)}")
         source.write(sent[-1], key="a")
-        sleep(0.02)
+        sleep(len(sent) % 40 * 0.003)
         worker.freeze()
-        # A transaction that still has a record to write cannot commit without the output's leader.
-        has_written_all = sent[-1] in output.read()
         # The second look lets a commit arrive that was under way.
-        if has_written_all and all(output.has_open_transaction() and state() == "Ongoing" for _ in range(2)):
+        if sent[-1] in output.read() and all(output.has_open_transaction() and is_about_to_commit() for _ in range(2)):
             return True
         worker.thaw()
         return False
