@@ -4,7 +4,7 @@ import concurrent.futures
 import contextlib
 
 from tests.cluster.steps.load import JavaLoad, LibrdkafkaLoad
-from tests.cluster.steps.scenario import equal, extended_scenario, scenario
+from tests.cluster.steps.scenario import contains, equal, extended_scenario, scenario
 from tests.cluster.steps.topic import all_topics
 from tests.harness.cluster import until
 
@@ -54,6 +54,10 @@ def last_broker_to_stop_never_lists_no_brokers(cluster, _admin):
     assert counts == {1}, f"the broker listed {counts} brokers"
 
 
+def log_start_warnings(node):
+    return [line for line in node.log().splitlines() if "log start offset" in line]
+
+
 @scenario
 def restart_with_a_metadata_snapshot_reports_no_wrong_log_start(cluster, admin):
     (node,) = cluster.form(combined=1, settings={"metadata.log.max.record.bytes.between.snapshots": 1024})
@@ -68,4 +72,20 @@ def restart_with_a_metadata_snapshot_reports_no_wrong_log_start(cluster, admin):
     node.start()
 
     equal(["first"], topic.read(), "records")
-    equal([], [line for line in node.log().splitlines() if "log start offset" in line], "warnings")
+    equal([], log_start_warnings(node), "warnings")
+
+
+@scenario
+def a_corrupt_log_start_checkpoint_hides_no_record_and_is_reported(cluster, admin):
+    (node,) = cluster.form(combined=1)
+    topic = admin.create("orders", partitions=1, replication_factor=1)
+    for value in ("first", "second", "third"):
+        topic.write(value)
+    node.stop()
+
+    (node.log_directory / "log-start-offset-checkpoint").write_text("0\n1\norders 0 2\n")
+    node.start()
+
+    equal(["first", "second", "third"], topic.read(), "records")
+    (warning,) = log_start_warnings(node)
+    contains(warning, "topic=orders", "checkpointed=2", "corrected=0")

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use model::{BrokerId, Fault, FaultCode};
@@ -19,6 +20,7 @@ pub(crate) struct LedgerFile {
     current: Mutex<Ledger>,
     /// Locked while the file is written.
     saved: Mutex<Ledger>,
+    last_save_failed: AtomicBool,
 }
 
 impl LedgerFile {
@@ -33,6 +35,7 @@ impl LedgerFile {
             path,
             current: ledger.clone().into(),
             saved: ledger.into(),
+            last_save_failed: AtomicBool::new(false),
         }
     }
 
@@ -40,7 +43,14 @@ impl LedgerFile {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn save(&self) -> io::Result<()> {
+    /// Returns only the first error of a series. While the disk is full, every read of the topic ends in another one.
+    fn save(&self) -> Option<io::Error> {
+        let error = self.write().err();
+        let failed_before = self.last_save_failed.swap(error.is_some(), Ordering::Relaxed);
+        error.filter(|_| !failed_before)
+    }
+
+    fn write(&self) -> io::Result<()> {
         let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
         let current = self.current().clone();
         if current != *saved {
@@ -62,7 +72,7 @@ impl Registry {
         let store = self.store();
         self.ledger.current().update(&store, reading);
         drop(store);
-        if let Err(error) = self.ledger.save() {
+        if let Some(error) = self.ledger.save() {
             warn!(path = %self.ledger.path.display(), %error, "cannot save the used schema ids; will retry");
         }
     }
@@ -95,5 +105,38 @@ impl Registry {
         );
 
         Some(Fault::of_cluster(FaultCode::LostSchemas, detail, remedy).caused_by(&[broker]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn save_at(ledger: &LedgerFile, end_offset: i64) -> Option<io::Error> {
+        let reading = Reading {
+            topic_id: "id".to_owned(),
+            start_offset: 0,
+            end_offset,
+        };
+        let store = ledger.current().new_store();
+        ledger.current().update(&store, reading);
+        ledger.save()
+    }
+
+    #[test]
+    fn a_failing_save_is_retried_and_reported_once_until_it_has_worked() {
+        let parent = tempfile::tempdir().unwrap();
+        let directory = parent.path().join("metadata");
+        let ledger = LedgerFile::open(&directory);
+
+        assert!(save_at(&ledger, 1).is_some());
+        assert!(save_at(&ledger, 1).is_none());
+
+        fs::create_dir(&directory).unwrap();
+        assert!(save_at(&ledger, 1).is_none());
+        assert!(*LedgerFile::open(&directory).current() == *ledger.current());
+
+        fs::remove_dir_all(&directory).unwrap();
+        assert!(save_at(&ledger, 2).is_some());
     }
 }

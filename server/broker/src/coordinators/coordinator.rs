@@ -85,8 +85,7 @@ struct Appends<'a> {
     guard: Option<VerificationGuard>,
     uncommitted: Vec<Committed>,
     committed_end: Option<Offset>,
-    logged_refusals: &'a mut LoggedRefusals,
-    now: Monotonic,
+    refusals: Vec<ErrorCode>,
 }
 
 impl<S: Shard + Send + 'static> Coordinator<S> {
@@ -267,8 +266,7 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
             guard,
             uncommitted: Vec::new(),
             committed_end: None,
-            logged_refusals: &mut state.logged_refusals,
-            now: now.monotonic,
+            refusals: Vec::new(),
         };
         // The caller's connection may be gone.
         let respond = |token, response| {
@@ -276,7 +274,15 @@ impl<S: Shard + Send + 'static> Coordinator<S> {
                 drop(caller.send(response));
             }
         };
-        let Ok(to_send) = runner.step(&mut log, now, |shard, effects| input(shard, now, effects), respond) else {
+        let stepped = runner.step(&mut log, now, |shard, effects| input(shard, now, effects), respond);
+
+        for code in log.refusals {
+            if state.logged_refusals.admit(code, now.monotonic) {
+                warn!(topic = %self.partition.topic(), partition = %self.partition.index(), %code, "cannot append the coordinator's records");
+            }
+        }
+
+        let Ok(to_send) = stepped else {
             warn!(topic = %self.partition.topic(), partition = %self.partition.index(), "partial write, reloading the coordinator");
             return self.reload(state);
         };
@@ -368,9 +374,7 @@ impl Log for Appends<'_> {
     }
 
     fn refused(&mut self, code: ErrorCode) {
-        if self.logged_refusals.admit(code, self.now) {
-            warn!(topic = %self.partition.topic(), partition = %self.partition.index(), %code, "cannot append the coordinator's records");
-        }
+        self.refusals.push(code);
     }
 }
 

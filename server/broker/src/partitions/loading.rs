@@ -582,6 +582,15 @@ fn open_at(
         log.note_compacted();
     }
     report(&partition, &recovery);
+    if recovery.corrected_log_start {
+        warn!(
+            topic = %partition.topic,
+            partition = %partition.partition,
+            checkpointed = %start.log_start_offset,
+            corrected = %log.log_start_offset(),
+            "the checkpointed log start offset was wrong; took it from the leader epochs"
+        );
+    }
     Ok(log)
 }
 
@@ -599,9 +608,6 @@ fn report(partition: &TopicPartition, recovery: &Recovery) {
             indexes_rebuilt = recovery.indexes_rebuilt,
             "log recovered"
         );
-    }
-    if recovery.corrected_log_start {
-        warn!(topic = %partition.topic, partition = %partition.partition, "the checkpointed log start offset was wrong; took it from the leader epochs");
     }
     if !recovery.damage.is_empty() {
         let ranges = recovery.damage.len();
