@@ -155,10 +155,7 @@ FORWARDED_APIS = {
     46: "ListPartitionReassignments", 49: "AlterClientQuotas", 51: "AlterUserScramCredentials", 55: "DescribeQuorum",
     57: "UpdateFeatures", 64: "UnregisterBroker", 80: "AddRaftVoter", 81: "RemoveRaftVoter", 94: "UnregisterController",
 }  # fmt: skip
-MISSING_APIS = {
-    "CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken",
-    "AlterConfigs", "UnregisterController",
-}  # fmt: skip
+MISSING_APIS = {"CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken"}
 
 
 @extended_scenario

@@ -14,6 +14,7 @@ from tests.harness import server as harness
 
 TOOL_SECONDS_MAX = 180
 PEER = harness.TESTS / "peers" / "kafka"
+KEYS_THAT_KAFKA_LACKS = ("confluent.", "millstream.")
 
 
 def command(tool, *arguments, java_options=""):
@@ -47,6 +48,11 @@ class KafkaTools(Admin):
         return path
 
     def _create(self, name, assignment, partitions, replication_factor, configs):
+        if any(key.startswith(KEYS_THAT_KAFKA_LACKS) for key in configs):
+            # kafka-topics refuses them before it sends a request.
+            super()._create(name, assignment, partitions, replication_factor, configs)
+            return
+
         arguments = [f"--config={key}={value}" for key, value in configs.items()]
         if assignment:
             arguments += ["--replica-assignment", ",".join(":".join(map(str, ids)) for ids in assignment)]
