@@ -380,7 +380,7 @@ impl TaskBoard {
         self.reconciled.send_replace(generation);
     }
 
-    /// Has a change after each one of the metadata or the deployments, even if the generation stays the same.
+    /// Changes when the metadata or the deployments do, or the node's lease has ended, even if the generation stays the same.
     pub(super) fn reconciliations(&self) -> watch::Receiver<u64> {
         self.reconciled.subscribe()
     }

@@ -17,6 +17,7 @@ use tracing::{error, warn};
 
 use super::board::TaskEntry;
 use super::ends::keep_ends_current;
+use super::inputs::FETCH_WAIT;
 use super::launch::{Command, Launch, Launcher, panic_text};
 use super::parts::TaskParts;
 use super::task_log::TaskLog;
@@ -57,6 +58,17 @@ impl Supervisor {
     pub(crate) async fn kill(self) {
         self.supervising.abort();
         let _ = self.supervising.await;
+    }
+}
+
+/// A reconciliation wakes the resting tasks, which would otherwise be shown as running although they may not process a record.
+async fn await_end_of_lease(parts: &TaskParts) {
+    loop {
+        tokio::time::sleep(FETCH_WAIT).await;
+        let lease = parts.client.authorizer().lease();
+        if lease.is_some_and(|lease| lease.has_ended(client::clock::monotonic())) {
+            return;
+        }
     }
 }
 
@@ -153,6 +165,7 @@ impl Supervision {
             let changed = tokio::select! {
                 changed = deployments.changed() => changed,
                 () = change => Ok(()),
+                () = await_end_of_lease(&self.parts) => Ok(()),
                 Some(ended) = self.tasks.join_next_with_id() => { self.take_end(ended); Ok(()) }
                 _ = stopped.wait_for(|stopped| *stopped) => break,
             };
