@@ -214,9 +214,15 @@ fn any_move() -> impl Strategy<Value = Move> {
 
 /// Each update as its window, its kind and the record that has caused it. Then the late records.
 fn outcome(mut trial: PipelineTrial<'_>, moves: &[Move]) -> (Vec<[String; 3]>, BTreeSet<String>) {
+    let mut silent_partitions = BTreeSet::new();
+
     for (number, next) in (0..).zip(moves) {
         match *next {
             Move::Push(partition, after_ms) => {
+                // A record that ends a silence is late only if the aggregate knows of the silence, which a crash can make it forget.
+                if silent_partitions.remove(&partition) {
+                    trial.run().unwrap();
+                }
                 push(
                     &mut trial,
                     partition,
@@ -228,7 +234,10 @@ fn outcome(mut trial: PipelineTrial<'_>, moves: &[Move]) -> (Vec<[String; 3]>, B
             Move::Step(index) => drop(trial.step(index, 2).unwrap()),
             Move::Run => trial.run().unwrap(),
             Move::Crash(index) => trial.crash(index).unwrap(),
-            Move::Silence => trial.wait(SILENCE).unwrap(),
+            Move::Silence => {
+                trial.wait(SILENCE).unwrap();
+                silent_partitions.extend([0, 1]);
+            }
         }
     }
     trial.wait(SILENCE).unwrap();
