@@ -47,7 +47,7 @@ pub use partition_log::{
     AppendAs, AppendError, Appended, IncomingBatch, Origin, PartitionLog, SyncDone, SyncHandle, ValidatedBatch,
 };
 pub use producer_state::{ActiveProducer, DuplicateBatch, ProducerError, ProducerStates};
-pub use recovery::{OpenError, Recovery, Start};
+pub use recovery::{OpenError, Recovery, Start, WrongLogStart};
 pub use retention::{DeleteRecordsError, Removed};
 pub use scrub::Scrubbed;
 pub use segment::Wait;

@@ -77,9 +77,15 @@ pub struct Recovery {
     pub bytes_cut: u64,
     /// The number of segments whose indexes were rebuilt.
     pub indexes_rebuilt: usize,
-    /// The leader epochs overruled [`Start::log_start_offset`], and a crash does not explain the difference.
-    pub corrected_log_start: bool,
+    pub wrong_log_start: Option<WrongLogStart>,
     pub damage: Vec<DamagedRange>,
+}
+
+/// The leader epochs overruled [`Start::log_start_offset`], and a crash does not explain the difference.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WrongLogStart {
+    pub checkpointed: Offset,
+    pub corrected: Offset,
 }
 
 /// An error opening a log.

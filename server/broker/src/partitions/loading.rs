@@ -582,15 +582,6 @@ fn open_at(
         log.note_compacted();
     }
     report(&partition, &recovery);
-    if recovery.corrected_log_start {
-        warn!(
-            topic = %partition.topic,
-            partition = %partition.partition,
-            checkpointed = %start.log_start_offset,
-            corrected = %log.log_start_offset(),
-            "the checkpointed log start offset was wrong; took it from the leader epochs"
-        );
-    }
     Ok(log)
 }
 
@@ -607,6 +598,15 @@ fn report(partition: &TopicPartition, recovery: &Recovery) {
             bytes_cut = recovery.bytes_cut,
             indexes_rebuilt = recovery.indexes_rebuilt,
             "log recovered"
+        );
+    }
+    if let Some(wrong) = recovery.wrong_log_start {
+        warn!(
+            topic = %partition.topic,
+            partition = %partition.partition,
+            checkpointed = %wrong.checkpointed,
+            corrected = %wrong.corrected,
+            "the checkpointed log start offset was wrong; took it from the leader epochs"
         );
     }
     if !recovery.damage.is_empty() {

@@ -241,7 +241,10 @@ fn a_log_start_checkpoint_that_lags_after_a_crash_is_not_reported_as_wrong() {
         let (log, recovery) = open(&disk, path, LogOptions::default(), start);
 
         assert_eq!(log.log_start_offset(), Offset::new(4), "{start:?}");
-        assert_eq!(recovery.corrected_log_start, is_wrong, "{start:?}");
+        let offsets = recovery
+            .wrong_log_start
+            .map(|wrong| (wrong.checkpointed.get(), wrong.corrected.get()));
+        assert_eq!(offsets, is_wrong.then_some((checkpointed, 4)), "{start:?}");
     }
 }
 

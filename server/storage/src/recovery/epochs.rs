@@ -7,7 +7,7 @@ use model::Offset;
 use model::record_batch::BatchHeader;
 use tracing::warn;
 
-use super::{Opened, Opening, visit_headers};
+use super::{Opened, Opening, WrongLogStart, visit_headers};
 use crate::disk::{Disk, File, OpenMode, read_file_if_there};
 use crate::epoch_files::{self, CHECKPOINT_BYTES_MAX};
 use crate::file_names::{Kind, LEADER_EPOCH_CHECKPOINT};
@@ -71,7 +71,12 @@ impl<D: Disk> Opening<'_, D> {
         // A crash can come between the change of the epochs and the checkpoint.
         let log_start = oldest.max(first);
         let is_only_behind = recorded < log_start && !self.start.clean;
-        self.recovery.corrected_log_start = log_start != recorded && !is_only_behind;
+        if log_start != recorded && !is_only_behind {
+            self.recovery.wrong_log_start = Some(WrongLogStart {
+                checkpointed: recorded,
+                corrected: log_start,
+            });
+        }
         Ok(log_start)
     }
 
