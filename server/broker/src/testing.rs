@@ -21,6 +21,7 @@ use protocol::internal_records::metadata::{
 };
 use protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
 use protocol::{Request, Response};
+use security::Authorizer;
 use storage::log_directory::{self, MetaProperties};
 use storage::{LogDirectory, RealDisk};
 use tokio::task::JoinSet;
@@ -95,11 +96,16 @@ struct Counted {
     node: Arc<BrokerDispatch>,
     topic: &'static str,
     fetches: Arc<AtomicI64>,
+    authorizer: Authorizer,
 }
 
 impl Dispatch for Counted {
     fn api_versions(&self) -> &[ApiVersionRange] {
         self.node.api_versions()
+    }
+
+    fn authorizer(&self) -> &Authorizer {
+        &self.authorizer
     }
 
     fn dispatch(self: Arc<Self>, context: RequestContext, request: Request) -> DispatchFuture {
@@ -184,14 +190,15 @@ impl TestBroker {
         (client, is_dead)
     }
 
-    /// A client, and the number of its Fetch requests for `topic`.
+    /// A client, and the number of its Fetch requests for `topic`. The broker itself does not ask `authorizer`.
     #[must_use]
-    pub fn counted_client(&self, topic: &'static str) -> (Client, Arc<AtomicI64>) {
+    pub fn counted_client(&self, topic: &'static str, authorizer: Authorizer) -> (Client, Arc<AtomicI64>) {
         let fetches = Arc::new(AtomicI64::new(0));
         let counted = Arc::new(Counted {
             node: self.dispatch.clone(),
             topic,
             fetches: fetches.clone(),
+            authorizer,
         });
         let client = Client::in_process(counted, self.broker.id(), client::Options::default());
         (client, fetches)
@@ -334,7 +341,7 @@ pub(crate) fn broker(log: &Path) -> Arc<Broker> {
         static_configs: configs.static_values,
         settings,
         controller: ControllerClient::new(Arc::new(Controller)),
-        authorizer: security::Authorizer::OPEN,
+        authorizer: Authorizer::OPEN,
         connector: network::Connector::default(),
         directories: Arc::new(LogDirectories::new(vec![opened], Duration::ZERO).unwrap()),
     })

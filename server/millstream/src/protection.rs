@@ -152,7 +152,7 @@ impl Protection {
             let detail = format!("The cluster has ACLs, but broker {broker} has no authorizer and allows everything.");
             faults.push(fault(FaultCode::UnenforcedAcls, detail, ACLS_REMEDY));
         }
-        if self.has_outdated_acls() {
+        if self.authorizer.is_outdated(client::clock::monotonic()) {
             let detail = format!(
                 "Broker {broker} cannot follow the controllers, so its users and ACLs may be out of date. It serves only super users."
             );
@@ -164,11 +164,6 @@ impl Protection {
             faults.push(fault(FaultCode::Certificate, detail, CERTIFICATE_REMEDY));
         }
         faults
-    }
-
-    fn has_outdated_acls(&self) -> bool {
-        let lease = self.authorizer.lease();
-        lease.is_some_and(|lease| lease.has_ended(client::clock::monotonic()))
     }
 
     pub(crate) fn fetch_token_keys(&self) {

@@ -198,6 +198,12 @@ impl Authorizer {
         }
     }
 
+    /// Whether the node's users and ACLs may be out of date.
+    #[must_use]
+    pub fn is_outdated(&self, now: Monotonic) -> bool {
+        self.lease().is_some_and(|lease| lease.has_ended(now))
+    }
+
     /// Nodes and super users need no lease, because they must be able to repair the cluster.
     ///
     /// # Errors

@@ -24,7 +24,7 @@ impl Protection {
     /// For a cluster with other nodes.
     pub(crate) fn node_rights_fault(&self, broker: BrokerId) -> Option<Fault> {
         // ACLs grant nothing then, and that has its own fault.
-        if self.has_outdated_acls() {
+        if self.authorizer.is_outdated(client::clock::monotonic()) {
             return None;
         }
 

@@ -65,8 +65,7 @@ impl Supervisor {
 async fn await_end_of_lease(parts: &TaskParts) {
     loop {
         tokio::time::sleep(FETCH_WAIT).await;
-        let lease = parts.client.authorizer().lease();
-        if lease.is_some_and(|lease| lease.has_ended(client::clock::monotonic())) {
+        if parts.client.authorizer().is_outdated(client::clock::monotonic()) {
             return;
         }
     }
