@@ -150,3 +150,26 @@ const LONG: &[Stage] = &[
     Stage::new("public-files", HOUR, &["tests/acceptance/public-files.py"]),
     Stage::new("fuzz", 4 * HOUR, &["tests/fuzz/run"]),
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_subject_that_the_cluster_soak_skips_has_a_soak_of_its_own() {
+        let (clusters, others): (Vec<&Stage>, Vec<&Stage>) = LONG
+            .iter()
+            .filter(|stage| stage.command == ["tests/cluster/run"])
+            .partition(|stage| stage.name == "cluster");
+        let skipped = clusters[0]
+            .default_arguments
+            .split(|word| *word == "--skip")
+            .nth(1)
+            .unwrap();
+
+        for subject in skipped {
+            let is_run = others.iter().any(|stage| stage.default_arguments.contains(subject));
+            assert!(is_run, "no soak runs {subject}");
+        }
+    }
+}
