@@ -4,11 +4,12 @@
 //! uses a keyspace of its own if it has one. Release 0.2.0 gave one to each task.
 
 use std::ops::Bound;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use deployment::ProcessorName;
 use fjall::config::PartitioningPolicy;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions};
+use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 use model::PartitionIndex;
 use streams::StoreError;
 
@@ -18,6 +19,11 @@ use super::{META, failed};
 const KEY_BYTES_MAX: usize = u16::MAX as usize;
 /// How many keys one write removes when a section is cleared.
 pub(super) const CLEARED_KEYS_MAX: usize = 10_000;
+/// A write waits while its memtable has more than this many times the size at which it is due for a flush.
+const MEMTABLE_EXCESS_MAX: u64 = 2;
+/// fjall drops the request for a flush if its queue is full. Only the next write repeats it.
+const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
+const FLUSH_CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(super) struct Section {
     database: Database,
@@ -107,7 +113,8 @@ impl Section {
                 None => batch.remove(&self.keyspace, key),
             }
         }
-        batch.commit().map_err(failed)
+        batch.commit().map_err(failed)?;
+        self.await_flush(&self.keyspace)
     }
 
     /// A shared keyspace cannot be deleted under the other tasks. If it cannot be read, this task leaves it.
@@ -135,6 +142,7 @@ impl Section {
         for guard in self.keyspace.prefix(&self.prefix) {
             let (key, value) = guard.into_inner().map_err(failed)?;
             own.insert(&key[self.prefix.len()..], value).map_err(failed)?;
+            self.await_flush(&own)?;
         }
         self.remove_keys()?;
         (self.keyspace, self.prefix) = (own, Vec::new());
@@ -151,7 +159,63 @@ impl Section {
                 batch.remove(&self.keyspace, guard.key().map_err(failed)?);
             }
             batch.commit().map_err(failed)?;
+            self.await_flush(&self.keyspace)?;
         }
         Ok(())
+    }
+
+    /// While fjall's thread is busy with a compaction or a slow disk, it lets a full memtable grow without limit.
+    fn await_flush(&self, keyspace: &Keyspace) -> Result<(), StoreError> {
+        let deadline = Instant::now() + FLUSH_WAIT_MAX;
+        let is_overfull = || keyspace.tree.active_memtable().size() > MEMTABLE_EXCESS_MAX * self.memtable_bytes;
+
+        while is_overfull() && Instant::now() < deadline {
+            // This fails once an error has ended that thread.
+            self.database.persist(PersistMode::Buffer).map_err(failed)?;
+            std::thread::sleep(FLUSH_CHECK_INTERVAL);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_wait_while_a_full_memtable_is_not_flushed() {
+        const MEMTABLE_BYTES: u64 = 100_000;
+        const VALUE: [u8; 10_000] = [7; 10_000];
+        let limit_bytes = MEMTABLE_EXCESS_MAX * MEMTABLE_BYTES;
+
+        // The test takes the part of fjall's thread.
+        let folder = tempfile::tempdir().unwrap();
+        let database = Database::builder(&folder).worker_threads_unchecked(0).open().unwrap();
+        let name = ProcessorName::new("p").unwrap();
+        let mut section = Section::open(database, &name, PartitionIndex::new(0), MEMTABLE_BYTES).unwrap();
+        let keyspace = section.keyspace.clone();
+
+        let writer = std::thread::spawn(move || {
+            for key in 0..50u8 {
+                section.write([(&[key][..], Some(&VALUE[..]))].into_iter()).unwrap();
+            }
+            section
+        });
+        let mut largest_bytes = 0;
+        loop {
+            let is_done = writer.is_finished();
+            let size_bytes = keyspace.tree.active_memtable().size();
+            largest_bytes = largest_bytes.max(size_bytes);
+            if is_done {
+                break;
+            }
+            if size_bytes > limit_bytes {
+                keyspace.rotate_memtable().unwrap();
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+
+        assert!(largest_bytes < limit_bytes + 2 * VALUE.len() as u64, "{largest_bytes}");
+        assert_eq!(writer.join().unwrap().range(&[0], META).count(), 50);
     }
 }
