@@ -142,6 +142,12 @@ def await_release(node, purpose):
     until_equal(0, lambda: purposes(node)[purpose]["used_bytes"], f"the memory of {purpose}")
 
 
+def longest_send_queue_bytes(port):
+    """What the kernel holds for the clients of a port."""
+    sockets = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]]
+    return max(int(fields[4].partition(":")[0], 16) for fields in sockets if fields[1].endswith(f":{port:04X}"))
+
+
 def expect_growth_below(limit_mib, node, before_mib):
     growth = resident_mib(node, "VmHWM") - before_mib
     print(f"the node has grown by at most {growth} MiB, from {before_mib} MiB", flush=True)
@@ -213,10 +219,12 @@ def stalled_streams_give_their_records_back_and_miss_none(cluster, _admin):
     node, ports = start_node(cluster, 64)
     create(node, "backlog", 2, large_batch())
 
-    streams = Crowd(ports, Clients.slow_stream, 12, "backlog", 2 * BATCH_RECORDS)
+    streams = Crowd(ports, Clients.slow_stream, 12, "backlog", 2 * BATCH_RECORDS, True)
     await_shortage(node, "http_reads")
     equal(10, len(node.api("GET", "topics/backlog/records?from=earliest&limit=10")["records"]), "the records of a fast reader")
     await_release(node, "http_reads")
+    queued_bytes = longest_send_queue_bytes(ports.http)
+    assert queued_bytes < 320 << 10, f"the kernel holds {queued_bytes} bytes for a slow stream"
     equal([2 * BATCH_RECORDS] * 12, streams.finish(), "the records of the streams")
 
 

@@ -93,6 +93,11 @@ pub(crate) fn queue_turns(working_max: usize) -> Turns {
     turns(working_max).needing_room(account(), PAGE_BYTES_MIN)
 }
 
+pub(crate) fn is_event_stream(response: &Response) -> bool {
+    let kind = response.headers().get(CONTENT_TYPE);
+    kind.is_some_and(|kind| kind == "text/event-stream")
+}
+
 fn account() -> Account {
     Purpose::HttpResponses.account()
 }
@@ -109,10 +114,7 @@ impl Unsent {
         }
 
         let pieces = self.0.subscribe();
-        let is_event_stream = response
-            .headers()
-            .get(CONTENT_TYPE)
-            .is_some_and(|kind| kind == "text/event-stream");
+        let is_event_stream = is_event_stream(&response);
         let response = response.map(|body| {
             Body::new(ChargedBody {
                 body,

@@ -4,6 +4,7 @@
 //! lobby is smaller than that limit. Strangers therefore keep nobody waiting, because a new connection closes their oldest.
 
 mod probes;
+mod send_queue;
 
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};
@@ -42,12 +43,13 @@ use crate::connection::ConnectionEnds;
 use crate::gateway::{Gateway, GatewayParts, Limits, Shared};
 use crate::problem::Problem;
 use crate::receipt::Receipt;
-use crate::response_memory::Unsent;
+use crate::response_memory::{Unsent, is_event_stream};
 use crate::routes::{self, Route};
 use crate::shutdown::stopped;
 pub use probes::ProbeParts;
 use probes::Probes;
 pub(crate) use probes::{PROMETHEUS_TEXT, check_ready};
+use send_queue::SendQueue;
 
 /// Delay after an accept error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -436,6 +438,7 @@ async fn connection(
     let room = admission.room;
     let partial = &Mutex::new(admission.partial);
     let (receipt, was_turned_away) = (&Mutex::new(None::<Receipt>), &AtomicBool::new(false));
+    let is_streaming = &AtomicBool::new(false);
     let replace_receipt =
         move |new| std::mem::replace(&mut *receipt.lock().unwrap_or_else(PoisonError::into_inner), new);
     let service = service_fn(move |mut request: Request<Incoming>| {
@@ -463,6 +466,7 @@ async fn connection(
                 matches!(response.status().as_u16(), 401 | 403 | 413 | 429),
                 Ordering::Relaxed,
             );
+            is_streaming.store(is_event_stream(&response), Ordering::Relaxed);
             replace_receipt(response.extensions().get().cloned());
             // Clients that are refused and retry must not keep the last connections.
             if response.status() == StatusCode::SERVICE_UNAVAILABLE && room.is_full() {
@@ -480,7 +484,7 @@ async fn connection(
         .keep_alive(!admission.is_for_probe)
         .max_headers(HEADERS_MAX)
         .max_buf_size(BUFFER_BYTES_MAX.max(front.limits().header_bytes_max))
-        .serve_connection(TokioIo::new(stream), service);
+        .serve_connection(TokioIo::new(SendQueue::new(stream, is_streaming)), service);
     let mut requests_before = 0;
     let served = async {
         loop {
@@ -533,7 +537,7 @@ async fn connection(
         .then(|| front.limits().data_bytes_max);
     tokio::select! {
         biased;
-        () = close(serving.into_parts().io.into_inner(), receipt, unread_bytes_max) => {}
+        () = close(serving.into_parts().io.into_inner().socket, receipt, unread_bytes_max) => {}
         () = stopped(&mut stop) => {}
     }
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequestParts, MatchedPath, RawPathParams, Request};
-use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
@@ -39,6 +38,7 @@ use crate::guard::{self};
 use crate::openapi::query_parameters;
 use crate::problem::Problem;
 use crate::receipt::Receipt;
+use crate::response_memory::is_event_stream;
 use crate::schema_access::subject_right;
 
 /// The most ACLs that one request may add.
@@ -185,11 +185,7 @@ impl Pass {
         response: Response,
         is_read: bool,
     ) -> Result<Response, Problem> {
-        if response
-            .headers()
-            .get(CONTENT_TYPE)
-            .is_some_and(|it| it == "text/event-stream")
-        {
+        if is_event_stream(&response) {
             return Ok(response.map(|events| self.guard_events(gateway.clone(), events)));
         }
         if is_read && response.body().size_hint().exact().is_none() {
