@@ -1,7 +1,7 @@
 //! Keeps the kernel's send queue short while a connection carries an event stream.
 //!
-//! Linux queues up to 4 MiB for each slow client, outside the memory budget. With a thousand streams, it runs out of memory for TCP and
-//! drops the packets of all clients. Other responses keep the long queue, because a client that sends a whole upload before it reads
+//! Linux queues up to 4 MiB for each slow client, outside the memory budget. With a thousand streams, it can run out of memory for TCP and
+//! drop the packets of all clients. Other responses keep the long queue, because a client that sends a whole upload before it reads
 //! needs that room for the reports.
 
 use std::io::{self, IoSlice};
