@@ -10,6 +10,7 @@ use bytes::Bytes;
 use deployment::ProcessorName;
 use fjall::config::PartitioningPolicy;
 use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use memory::Budget;
 use model::PartitionIndex;
 use streams::StoreError;
 
@@ -19,8 +20,11 @@ use super::{META, failed};
 const KEY_BYTES_MAX: usize = u16::MAX as usize;
 /// How many keys one write removes when a section is cleared.
 pub(super) const CLEARED_KEYS_MAX: usize = 10_000;
-/// A write waits while its memtable has more than this many times the size at which it is due for a flush.
-const MEMTABLE_EXCESS_MAX: u64 = 2;
+/// A memtable that is due for a flush may grow to this part of the memory budget before writes wait.
+const BUDGET_DIVISOR: u64 = 64;
+/// The bounds of that limit, as multiples of the size at which the flush is due.
+const EXCESS_MIN: u64 = 2;
+const EXCESS_MAX: u64 = 16;
 /// fjall drops the request for a flush if its queue is full. Only the next write repeats it.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_millis(2);
@@ -43,6 +47,12 @@ pub(super) fn keyspace(database: &Database, name: &str, memtable_bytes: u64) -> 
             .index_block_partitioning_policy(PartitioningPolicy::all(true))
     };
     database.keyspace(name, options).map_err(failed)
+}
+
+/// A higher limit lets tasks work on during a compaction.
+fn memtable_limit_bytes(memtable_bytes: u64, budget: &Budget) -> u64 {
+    let share_bytes = budget.limit_bytes() as u64 / BUDGET_DIVISOR;
+    share_bytes.clamp(EXCESS_MIN * memtable_bytes, EXCESS_MAX * memtable_bytes)
 }
 
 impl Section {
@@ -167,9 +177,9 @@ impl Section {
     /// While fjall's thread is busy with a compaction or a slow disk, it lets a full memtable grow without limit.
     fn await_flush(&self, keyspace: &Keyspace) -> Result<(), StoreError> {
         let deadline = Instant::now() + FLUSH_WAIT_MAX;
-        let is_overfull = || keyspace.tree.active_memtable().size() > MEMTABLE_EXCESS_MAX * self.memtable_bytes;
+        let limit_bytes = memtable_limit_bytes(self.memtable_bytes, Budget::of_process());
 
-        while is_overfull() && Instant::now() < deadline {
+        while keyspace.tree.active_memtable().size() > limit_bytes && Instant::now() < deadline {
             // This fails once an error has ended that thread.
             self.database.persist(PersistMode::Buffer).map_err(failed)?;
             std::thread::sleep(FLUSH_CHECK_INTERVAL);
@@ -183,10 +193,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_limit_of_a_memtable_follows_the_memory_budget() {
+        let limit_mib = |budget_mib: usize| memtable_limit_bytes(8 << 20, &Budget::new(budget_mib << 20)) >> 20;
+
+        assert_eq!([256, 2048, 65_536].map(limit_mib), [16, 32, 128]);
+    }
+
+    #[test]
     fn writes_wait_while_a_full_memtable_is_not_flushed() {
-        const MEMTABLE_BYTES: u64 = 100_000;
+        const MEMTABLE_BYTES: u64 = 12_500;
         const VALUE: [u8; 10_000] = [7; 10_000];
-        let limit_bytes = MEMTABLE_EXCESS_MAX * MEMTABLE_BYTES;
+        let limit_bytes = memtable_limit_bytes(MEMTABLE_BYTES, Budget::of_process());
 
         // The test takes the part of fjall's thread.
         let folder = tempfile::tempdir().unwrap();
