@@ -6,6 +6,7 @@ The extended scenarios print their figures, and need the release build.
 import collections
 import concurrent.futures
 import contextlib
+import http.client
 import json
 import pathlib
 import random
@@ -29,6 +30,8 @@ PARTITIONS = 50
 # A batch has about 1 MB, as librdkafka makes them.
 BATCH_RECORDS = 1000
 LOAD_SECONDS = 60
+# The kernel may exceed the limit of 128 KiB by a few packets.
+SHORT_QUEUE_BYTES = 320 << 10
 ONE_QUEUE = {"share.coordinator.state.topic.num.partitions": 1}
 # On a busy machine, an unoptimised gateway can take longer than a session to write a few records of 10 MB as JSON.
 NO_FENCING = {"broker.session.timeout.ms": 600_000}
@@ -224,8 +227,46 @@ def stalled_streams_give_their_records_back_and_miss_none(cluster, _admin):
     equal(10, len(node.api("GET", "topics/backlog/records?from=earliest&limit=10")["records"]), "the records of a fast reader")
     await_release(node, "http_reads")
     queued_bytes = longest_send_queue_bytes(ports.http)
-    assert queued_bytes < 320 << 10, f"the kernel holds {queued_bytes} bytes for a slow stream"
+    assert queued_bytes < SHORT_QUEUE_BYTES, f"the kernel holds {queued_bytes} bytes for a slow stream"
     equal([2 * BATCH_RECORDS] * 12, streams.finish(), "the records of the streams")
+
+
+@scenario
+def slow_streams_that_lose_their_records_read_them_again(cluster, _admin):
+    node, ports = start_node(cluster, 64)
+    create(node, "backlog", 2, large_batch())
+
+    streams = Crowd(ports, Clients.slow_stream, 12, "backlog", 2 * BATCH_RECORDS)
+    # The records of all streams do not fit, and a stream that keeps its records would not ask again.
+    await_shortage(node, "http_reads", 24)
+    equal([2 * BATCH_RECORDS] * 12, streams.finish(), "the records of the streams")
+
+
+@scenario
+def streams_that_open_at_once_take_turns_at_the_disk(cluster, _admin):
+    node, ports = start_node(cluster, 128)
+    create(node, "backlog", 1, large_batch())
+    before = resident_mib(node)
+
+    assert all(Crowd(ports, Clients.slow_stream, 1000, "backlog", 1).finish())
+    expect_growth_below(128, node, before)
+
+
+@scenario
+def a_connection_gets_its_long_send_queue_back_after_an_event_stream(cluster, _admin):
+    node, ports = start_node(cluster, 512)
+    create(node, "large", 1, wire.batch_of([(None, json.dumps("x" * (10 * MIB)).encode())], is_compressed=True))
+    create(node, "brief", 1)
+
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", ports.http, timeout=WAIT_SECONDS)) as connection:
+        connection.request("GET", "/api/v1/topics/brief/records", headers={"Accept": "text/event-stream"})
+        stream, link = connection.getresponse(), connection.sock
+        node.api("DELETE", "topics/brief")
+        contains(stream.read().decode(), "event: error")
+
+        connection.request("GET", "/api/v1/topics/large/records?from=earliest")
+        assert connection.sock is link
+        until(lambda: longest_send_queue_bytes(ports.http), "the page fills a long queue", lambda found: found > SHORT_QUEUE_BYTES)
 
 
 @scenario

@@ -53,7 +53,8 @@ impl ResponseMemory {
 /// Waits for room for a first batch. Keep the charge until the read from the disk has returned.
 ///
 /// A response frees its records as soon as its client is slow, but only once its task runs again. On a busy node, the finished reads
-/// of hundreds of fetches would wait for that at once.
+/// of hundreds of fetches would wait for that at once. The same holds for a reader in this process, which learns only then whether the
+/// records fit.
 pub(crate) async fn await_disk_turn() -> Charge {
     let mut charge = Purpose::KafkaResponses.account().charge(0);
     drop(timeout(DISK_TURN_WAIT_MAX, charge.await_set(FIRST_BATCH_BYTES)).await);

@@ -158,11 +158,7 @@ async fn look(fetch: &Arc<Fetch>) -> Found {
     }
     // Many fetches can wait for the pool, and must hold no records meanwhile.
     drop(found);
-    let _turn = if fetch.is_remote {
-        Some(Box::pin(await_disk_turn()).await)
-    } else {
-        None
-    };
+    let _turn = Box::pin(await_disk_turn()).await;
 
     let again = fetch.clone();
     match tokio::task::spawn_blocking(move || again.look(Wait::Allowed)).await {
