@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::BrokerId;
+use protocol::Response;
 use raft::SendError;
 
 use crate::admin::{self, Admin};
@@ -15,7 +16,7 @@ use crate::backups::bucket::Bucket;
 use crate::backups::messages::BackupInput;
 use crate::checkers::ended_transactions::EndedTransactions;
 use crate::checkers::{Checkers, liveness};
-use crate::event::{Event, Input, Sender};
+use crate::event::{BrokerCall, Event, Input, Outcome, Part, Sender};
 use crate::faults::Faults;
 use crate::network::Network;
 use crate::node::Node;
@@ -37,6 +38,8 @@ struct Cluster {
     faults: Faults,
     admin: Admin,
     producers: Producers,
+    /// While this is set, it collects the responses that tell a follower to truncate, and they do not arrive.
+    held_truncations: Option<Vec<Event>>,
 }
 
 /// How much the workloads have done.
@@ -140,6 +143,7 @@ impl Cluster {
             faults: Faults::default(),
             admin: Admin::default(),
             producers: Producers::default(),
+            held_truncations: None,
         }
     }
 
@@ -181,11 +185,14 @@ impl Cluster {
                     "{call:?} ends: {:?}",
                     outcome.as_ref().map(|it| it.api_key())
                 ));
-                match sender {
-                    Sender::Process(id, part) => {
+                match (sender, &mut self.held_truncations) {
+                    (Sender::Process(id, part), Some(held)) if orders_truncation(part, &outcome) => {
+                        held.push(Event::Input(id, Input::Response(part, outcome)))
+                    }
+                    (Sender::Process(id, part), _) => {
                         node(nodes, id.node).handle(id, Input::Response(part, outcome), around)
                     }
-                    Sender::Admin(write) => admin::on_outcome(write, &outcome, around),
+                    (Sender::Admin(write), _) => admin::on_outcome(write, &outcome, around),
                 }
             }
             Event::Input(id, input) => node(nodes, id.node).handle(id, input, around),
@@ -247,6 +254,14 @@ impl Cluster {
             }
         }
     }
+}
+
+fn orders_truncation(part: Part, outcome: &Outcome) -> bool {
+    let (Part::Broker(BrokerCall::Fetch(_)), Ok(Response::Fetch(response))) = (part, outcome.as_deref()) else {
+        return false;
+    };
+    let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    partitions.any(|partition| partition.diverging_epoch.end_offset >= 0)
 }
 
 fn node(nodes: &mut BTreeMap<BrokerId, Node>, id: BrokerId) -> &mut Node {

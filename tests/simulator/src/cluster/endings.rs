@@ -32,6 +32,9 @@ impl Cluster {
             self.survive_outage();
         } else if is_intact && (scenario.durability == Durability::Replicated || !scenario.compacts) {
             self.survive_restore();
+            if self.around.world.random.percent(30) && self.is_healthy() {
+                self.survive_late_truncations();
+            }
         } else if scenario.compacts && scenario.in_sync_min == 1 && self.around.dead.is_none() {
             match random.percent(50) {
                 true => self.survive_copied_gap(),
@@ -111,6 +114,38 @@ impl Cluster {
         self.run_for(ABSENCE);
         (self.around.dead, self.around.has_operator, self.around.is_quiet) = (None, true, false);
         self.heal();
+        self.recover();
+    }
+
+    /// A new leader lacks records that both followers have, tells them to truncate, and crashes. They get those responses only after one
+    /// of them has been elected and has committed the records.
+    fn survive_late_truncations(&mut self) {
+        let Some((first, [second, _])) = self.replicas(PartitionIndex::new(0)) else {
+            return;
+        };
+        self.note(&format!("node {first} writes records that node {second} does not copy"));
+        self.around.unheard = vec![second];
+        self.run_for(2 * RECOVERY_CHECK_INTERVAL);
+        self.around.is_quiet = true;
+        self.run_for(10 * STEP);
+
+        self.held_truncations = Some(Vec::new());
+        self.around.unheard.clear();
+        node(&mut self.nodes, first).kill(&mut self.around);
+        self.heal();
+        let deadline = self.around.world.now.plus(ABSENCE / 2);
+        self.run_until(|it| it.held_truncations.iter().flatten().count() >= 2 || it.around.world.now >= deadline);
+
+        let held = self.held_truncations.take().unwrap_or_default();
+        node(&mut self.nodes, second).kill(&mut self.around);
+        self.heal();
+        self.run_for(ABSENCE / 2);
+
+        self.note(&format!("{} responses of an old leader arrive", held.len()));
+        for response in held {
+            self.handle(response);
+        }
+        self.around.is_quiet = false;
         self.recover();
     }
 
