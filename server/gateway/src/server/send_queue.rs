@@ -14,8 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Bytes that are on their way do not count, so a distant client is no slower.
 const STREAM_UNSENT_BYTES_MAX: u32 = 128 << 10;
-/// Stands for the kernel's default.
-const NO_LIMIT: u32 = 0;
+const KERNEL_DEFAULT: u32 = 0;
 
 pub(super) struct SendQueue<'a> {
     pub(super) socket: Socket,
@@ -39,7 +38,7 @@ impl<'a> SendQueue<'a> {
             let bytes = if self.is_short {
                 STREAM_UNSENT_BYTES_MAX
             } else {
-                NO_LIMIT
+                KERNEL_DEFAULT
             };
             limit_unsent(&self.socket, bytes);
         }

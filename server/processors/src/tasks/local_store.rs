@@ -37,8 +37,8 @@ const PANES: &[u8] = &[1];
 pub(crate) struct StoresSettings {
     /// The size of the block cache shared by all tasks.
     pub(crate) cache_bytes: u64,
-    /// The maximum disk size of writes not yet flushed to tables. They use about as much memory. When the journal is
-    /// full, the keyspaces with the oldest writes are flushed.
+    /// The maximum disk size of writes not yet flushed to tables. They use about as much memory, as long as fjall's thread keeps
+    /// up. When the journal is full, the keyspaces with the oldest writes are flushed.
     pub(crate) journal_bytes: u64,
     /// The size at which a processor's memtable is flushed to a table.
     pub(crate) memtable_bytes: u64,

@@ -124,7 +124,7 @@ impl Section {
             }
         }
         batch.commit().map_err(failed)?;
-        self.await_flush(&self.keyspace)
+        self.await_room(&self.keyspace)
     }
 
     /// A shared keyspace cannot be deleted under the other tasks. If it cannot be read, this task leaves it.
@@ -152,7 +152,7 @@ impl Section {
         for guard in self.keyspace.prefix(&self.prefix) {
             let (key, value) = guard.into_inner().map_err(failed)?;
             own.insert(&key[self.prefix.len()..], value).map_err(failed)?;
-            self.await_flush(&own)?;
+            self.await_room(&own)?;
         }
         self.remove_keys()?;
         (self.keyspace, self.prefix) = (own, Vec::new());
@@ -169,13 +169,13 @@ impl Section {
                 batch.remove(&self.keyspace, guard.key().map_err(failed)?);
             }
             batch.commit().map_err(failed)?;
-            self.await_flush(&self.keyspace)?;
+            self.await_room(&self.keyspace)?;
         }
         Ok(())
     }
 
     /// While fjall's thread is busy with a compaction or a slow disk, it lets a full memtable grow without limit.
-    fn await_flush(&self, keyspace: &Keyspace) -> Result<(), StoreError> {
+    fn await_room(&self, keyspace: &Keyspace) -> Result<(), StoreError> {
         let deadline = Instant::now() + FLUSH_WAIT_MAX;
         let limit_bytes = memtable_limit_bytes(self.memtable_bytes, Budget::of_process());
 
