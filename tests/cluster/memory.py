@@ -237,8 +237,8 @@ def slow_streams_that_lose_their_records_read_them_again(cluster, _admin):
     create(node, "backlog", 2, large_batch())
 
     streams = Crowd(ports, Clients.slow_stream, 12, "backlog", 2 * BATCH_RECORDS)
-    # The records of all streams do not fit, and a stream that keeps its records would not ask again.
-    await_shortage(node, "http_reads", 24)
+    await_shortage(node, "http_reads")
+    equal(10, len(node.api("GET", "topics/backlog/records?from=earliest&limit=10")["records"]), "the records of a fast reader")
     equal([2 * BATCH_RECORDS] * 12, streams.finish(), "the records of the streams")
 
 
