@@ -34,6 +34,9 @@ const LINK_ATTEMPTS_MAX: usize = 16;
 const SWEPT_DRAFTS_MAX: usize = 1_000;
 /// A call to a mount that hangs keeps its thread, even if its caller has given up.
 const THREADS_MAX: usize = 8;
+/// The modes of new files, before the umask. Other programs read the files of a sink, but an archive has password hashes and secrets.
+const SHARED_MODE: Mode = Mode::from_raw_mode(0o666);
+const ARCHIVE_MODE: Mode = Mode::from_raw_mode(0o660);
 
 pub(crate) struct Directory {
     root: PathBuf,
@@ -51,7 +54,8 @@ impl Directory {
     pub(crate) async fn create(&self, name: &ObjectName, content: Bytes) -> Result<Creation, Error> {
         let root = self.root.clone();
         let name = name.clone();
-        self.on_thread(move || create(&root, &name, &content)).await
+        self.on_thread(move || create(&root, &name, &content, SHARED_MODE))
+            .await
     }
 
     pub(crate) async fn read(&self, name: &ObjectName) -> Result<Bytes, Error> {
@@ -75,9 +79,9 @@ impl Directory {
     }
 }
 
-fn create(root: &Path, name: &ObjectName, content: &[u8]) -> Result<Creation, Error> {
+fn create(root: &Path, name: &ObjectName, content: &[u8], mode: Mode) -> Result<Creation, Error> {
     let prefix = draft_prefix(name);
-    let draft = Draft::write(root, name, &prefix, content)?;
+    let draft = Draft::write(root, name, &prefix, content, mode)?;
 
     let mut attempts = 1;
     let (creation, directories) = loop {
@@ -115,7 +119,7 @@ struct Draft {
 }
 
 impl Draft {
-    fn write(root: &Path, object: &ObjectName, prefix: &str, content: &[u8]) -> Result<Self, Error> {
+    fn write(root: &Path, object: &ObjectName, prefix: &str, content: &[u8], mode: Mode) -> Result<Self, Error> {
         let made = fs::create_dir_all(root).and_then(|()| open_folder(root, DRAFTS, true));
         let folder = made.map_err(|error| Error::of_file("create", &root.join(DRAFTS), &error))?;
 
@@ -125,7 +129,7 @@ impl Draft {
             folder,
             name: format!("{prefix}{random:016x}{DRAFT_SUFFIX}"),
         };
-        write_synced(&draft.folder, &draft.name, content).map_err(unwritten)?;
+        write_synced(&draft.folder, &draft.name, content, mode).map_err(unwritten)?;
         Ok(draft)
     }
 }
@@ -182,12 +186,7 @@ fn open_at(directory: &File, name: &str, flags: OFlags) -> io::Result<File> {
         status.is_ok_and(|status| FileType::from_raw_mode(status.st_mode) == FileType::Symlink)
     };
 
-    match openat(
-        directory,
-        name,
-        flags | OFlags::NOFOLLOW | OFlags::CLOEXEC,
-        Mode::from_raw_mode(0o666),
-    ) {
+    match openat(directory, name, flags | OFlags::NOFOLLOW | OFlags::CLOEXEC, SHARED_MODE) {
         Ok(opened) => Ok(opened.into()),
         Err(_) if is_link() => Err(io::Error::other(format!(
             "{name} is a symbolic link, which is not followed"
@@ -212,8 +211,10 @@ pub(crate) fn draft_prefix(name: &ObjectName) -> String {
     format!("{:016x}-", hasher.finish())
 }
 
-fn write_synced(directory: &File, name: &str, content: &[u8]) -> io::Result<()> {
-    let mut file = open_at(directory, name, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
+fn write_synced(directory: &File, name: &str, content: &[u8], mode: Mode) -> io::Result<()> {
+    // An exclusive creation follows no symbolic link.
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+    let mut file = File::from(openat(directory, name, flags, mode)?);
     file.write_all(content)?;
     file.sync_all()
 }

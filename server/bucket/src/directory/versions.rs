@@ -16,7 +16,7 @@ use bytes::Bytes;
 use model::checksum::{crc32, crc32c};
 use rustix::fs::{AtFlags, OFlags, renameat, unlinkat};
 
-use super::{Directory, Draft, create, descend, if_there, open_at, open_folder, read, split};
+use super::{ARCHIVE_MODE, Directory, Draft, create, descend, if_there, open_at, open_folder, read, split};
 use crate::{Creation, Error, ObjectName};
 
 const LOCKS: &str = ".millstream-locks";
@@ -46,9 +46,9 @@ impl Directory {
         let name = name.clone();
         let writing = move || {
             let is_written = match condition {
-                Condition::Absent => create(&root, &name, &content)? == Creation::Created,
+                Condition::Absent => create(&root, &name, &content, ARCHIVE_MODE)? == Creation::Created,
                 Condition::Is(expected) => {
-                    let draft = Draft::write(&root, &name, DRAFT_PREFIX, &content)?;
+                    let draft = Draft::write(&root, &name, DRAFT_PREFIX, &content, ARCHIVE_MODE)?;
                     let replaced = replace(&root, &name, &draft, &expected);
                     replaced.map_err(|error| Error::of_file("replace", &root.join(name.as_str()), &error))?
                 }

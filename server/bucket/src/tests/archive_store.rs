@@ -1,5 +1,7 @@
 //! The requests of an archive, against both kinds of store.
 
+use std::os::unix::fs::PermissionsExt;
+
 use archive::{Condition, Store, Version};
 use hyper::Method;
 
@@ -111,6 +113,23 @@ async fn a_missing_bucket_or_directory_is_not_an_empty_archive() {
         assert!(bucket.delete("owner").await.is_err());
     }
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
+}
+
+#[tokio::test]
+async fn other_users_can_read_the_files_of_a_sink_but_not_those_of_an_archive() {
+    let directory = TempDir::new().unwrap();
+    let bucket = in_directory(directory.path());
+    let mode_of = |name| fs::metadata(directory.path().join(name)).unwrap().permissions().mode();
+    fs::write(directory.path().join("plain"), "").unwrap();
+
+    let of_sink = ObjectName::new("orders.jsonl").unwrap();
+    bucket.create(&of_sink, Bytes::new()).await.unwrap();
+    assert_eq!(mode_of("orders.jsonl"), mode_of("plain"));
+
+    let version = create(&bucket, "points/a", "secret").await;
+    assert_eq!(mode_of("points/a"), mode_of("plain") & !0o007);
+    replace(&bucket, "points/a", "another", &version).await.unwrap();
+    assert_eq!(mode_of("points/a"), mode_of("plain") & !0o007);
 }
 
 #[tokio::test]
