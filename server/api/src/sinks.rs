@@ -25,7 +25,7 @@ pub struct SinkSummary {
     /// `backing_off` while requests fail and no record finishes.
     #[schema(value_type = ProcessorState)]
     pub state: Extensible<ProcessorState>,
-    /// The offsets that are not finished, or null if that is unknown. At 0, each record that was written before the request is
+    /// The unfinished records, or null if unknown. A large lag is an upper bound. At 0, each record that was written before the request is
     /// delivered or a dead letter.
     #[schema(required)]
     pub lag: Option<i64>,

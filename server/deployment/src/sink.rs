@@ -195,6 +195,11 @@ pub struct SinkProgress {
     pub counts: SinkCounts,
     /// The offsets above the task's position that are finished too.
     pub finished_ahead: i64,
+    /// No offset from this one on is finished.
+    pub next: i64,
+    /// The offsets from `next` on that have no record to deliver, such as transaction markers. A request for the status counts them.
+    #[serde(skip)]
+    pub empty_offsets: i64,
     /// The records that it holds, and those among them that have failed.
     pub waiting: u32,
     pub failing: u32,

@@ -8,6 +8,7 @@ import tempfile
 from tests.clients.http.api import call, case, own_node, topic, wait_ready, write
 from tests.clients.http.manual_cases import equal
 from tests.clients.http.plugin_files import upload
+from tests.clients.http.raw_transactions import raw_producer
 from tests.clients.http.registry import register
 from tests.harness import server
 from tests.harness.cluster import until
@@ -75,6 +76,24 @@ def a_sink_is_planned_applied_controlled_and_deleted():
         call("DELETE", SINK, ok=204)
         call("GET", "/api/v1/topics/notify-changelog", ok=404)
         call("GET", "/api/v1/topics/notify-dead-letter", ok=200)
+
+
+@case
+def the_lag_of_a_sink_counts_neither_markers_nor_aborted_records():
+    with Receiver() as receiver, node_with_connection(receiver.url), raw_producer() as producer:
+        source = topic()
+        producer.write(source, 1).commit()
+        call("PUT", SINK, sink_of(source), ok=201)
+        status_with("has delivered", lambda status: (status["delivered"], status["lag"]) == (1, 0))
+        call("POST", f"{SINK}/pause", {}, ok=200)
+        status_with("is paused", lambda status: [task["state"] for task in status["tasks"]] == ["paused"])
+
+        producer.write(source, 2, 3).abort()
+        producer.write(source, 4, 5, 6).commit()
+        status_with("has three records to deliver", lambda status: status["lag"] == 3)
+
+        call("POST", f"{SINK}/resume", {}, ok=200)
+        status_with("has delivered them", lambda status: (status["delivered"], status["lag"]) == (4, 0))
 
 
 @case

@@ -6098,7 +6098,7 @@ export interface components {
             from: string;
             /**
              * Format: int64
-             * @description The offsets that are not finished, or null if that is unknown. At 0, each record that was written before the request is
+             * @description The unfinished records, or null if unknown. A large lag is an upper bound. At 0, each record that was written before the request is
              *     delivered or a dead letter.
              */
             lag: number | null;

@@ -228,10 +228,11 @@ impl ProcessorStatus {
 }
 
 impl TaskStatus {
-    /// For the task of a sink: the offsets that are not finished.
+    /// For the task of a sink: the records that are not finished. It is never too low.
     #[must_use]
     pub fn sink_lag(&self) -> Option<i64> {
         let offsets = self.end_offset?.since(self.position?);
-        Some((offsets - self.sink.as_ref()?.finished_ahead).max(0))
+        let progress = self.sink.as_ref()?;
+        Some((offsets - progress.finished_ahead - progress.empty_offsets).max(0))
     }
 }

@@ -93,6 +93,7 @@ impl SinkTask {
             status.processed = counts.delivered.saturating_add(counts.rejected);
             status.is_rejecting = counts.rejected_in_a_row >= REJECTED_IN_A_ROW_MIN;
             progress.finished_ahead = position.finished_ahead();
+            progress.next = position.next;
             progress.counts = *counts;
         });
     }
